@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { Readable } from 'node:stream';
-import { buffer, text } from 'node:stream/consumers';
+import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
@@ -117,6 +117,7 @@ for (const [what, members] of Object.entries(CORRECT)) {
 }
 
 let outside = 0;
+const SCRATCH = Buffer.alloc(1000);
 
 /** Each with the problem and the command that the error must name. */
 const CARELESS: Record<string, readonly [Members, string, string]> = {
@@ -191,6 +192,15 @@ const CARELESS: Record<string, readonly [Members, string, string]> = {
     'snapshot reuses a buffer',
     'café',
   ],
+  'fills the same buffer for each snapshot': [
+    {
+      snapshot() {
+        return [SCRATCH.subarray(0, SCRATCH.write(JSON.stringify(this.items)))];
+      },
+    },
+    'snapshot reuses a buffer',
+    'tea',
+  ],
   'reads its state late': [
     {
       async *snapshot() {
@@ -254,24 +264,28 @@ for (const [what, [members, problem, command]] of Object.entries(CARELESS)) {
   });
 }
 
-test('testMachine reports a snapshot that is the state itself, and accepts a copy', async () => {
-  const counter = (chunkOf: (counts: Buffer) => Buffer) => (): StateMachine => {
-    let counts: Buffer = Buffer.alloc(1);
-    return {
-      name: 'counter',
-      apply: () => ({ result: counts.writeUInt8(counts.readUInt8() + 1) }),
-      snapshot: () => [chunkOf(counts)],
-      async restore(parts) {
-        const read = Buffer.from(await buffer(parts));
-        return () => {
-          counts = read;
-        };
-      },
+test('testMachine reports a state that shares its bytes with a chunk, and accepts a copy', async () => {
+  const counter =
+    (chunkOf: (counts: Buffer) => Buffer, stateOf = (chunks: Buffer[]): Buffer => Buffer.concat(chunks)) =>
+    (): StateMachine => {
+      let counts: Buffer = Buffer.alloc(1);
+      return {
+        name: 'counter',
+        apply: () => ({ result: counts.writeUInt8(counts.readUInt8() + 1) }),
+        snapshot: () => [chunkOf(counts)],
+        async restore(parts) {
+          const read = stateOf(await Readable.from(parts).toArray());
+          return () => {
+            counts = read;
+          };
+        },
+      };
     };
-  };
   await testMachine(counter(Buffer.from), COMMANDS);
   const live = counter((counts) => counts);
   await assert.rejects(testMachine(live, COMMANDS), /snapshot returns a buffer that the machine keeps changing\n.*tea/);
+  const keeping = counter(Buffer.from, ([chunk]) => chunk as Buffer);
+  await assert.rejects(testMachine(keeping, COMMANDS), /restore keeps the buffer of a chunk\n.*café/);
 });
 
 test('testMachine asks for better commands if fewer than half are applied', async () => {

@@ -38,6 +38,8 @@ export interface State {
   readonly chunks: readonly Buffer[] | undefined;
 }
 
+type GivenChunk = readonly [chunk: Uint8Array, copy: Buffer];
+
 /** How long a database can take to finish its writes. */
 const WRITE_MS_MAX = 1000;
 
@@ -47,8 +49,8 @@ export class Replica {
   writesLater = false;
   /** The last instance that its database has to store. */
   #toStore: number | null = null;
-  /** The chunks of the last snapshot, each with a copy. */
-  #given: (readonly [Uint8Array, Buffer])[] = [];
+  /** The chunks of the last snapshot. */
+  #given: GivenChunk[] = [];
 
   constructor(machine: StateMachine) {
     this.machine = machine;
@@ -119,7 +121,8 @@ export class Replica {
 
   /** Calls `meanwhile` at the first moment at which a node could apply further commands. */
   async snapshot(entry: Entry, meanwhile?: () => void): Promise<Buffer[]> {
-    this.#checkGiven('liveChunk', entry);
+    const former = this.#given;
+    this.#checkChunks('liveChunk', entry, former);
     this.#given = [];
     const take = (chunk: unknown): void => {
       if (!(chunk instanceof Uint8Array)) throw new WrongReturn(`a chunk is ${shown(chunk)}, not bytes`);
@@ -136,7 +139,7 @@ export class Replica {
     } catch (error) {
       throw this.#failed('snapshot', entry, error);
     }
-    this.#checkGiven('reusesChunk', entry);
+    this.#checkChunks('reusesChunk', entry, [...this.#given, ...former]);
     return this.#given.map(([, copy]) => copy);
   }
 
@@ -170,8 +173,8 @@ export class Replica {
     return this.#toStore === null || (this.machine.checkpointInstance?.() ?? -1) >= this.#toStore;
   }
 
-  #checkGiven(rule: Rule, entry: Entry): void {
-    const [chunk, copy] = this.#given.find(([chunk, copy]) => !copy.equals(chunk)) ?? [];
+  #checkChunks(rule: Rule, entry: Entry, given: readonly GivenChunk[]): void {
+    const [chunk, copy] = given.find(([chunk, copy]) => !copy.equals(chunk)) ?? [];
     if (chunk !== undefined) throw this.broken(rule, entry, `a chunk has changed from ${contrast(copy, chunk, 'to')}`);
   }
 
