@@ -105,3 +105,7 @@ export const TRANSFER_SILENCE_MS_MAX = 30_000;
 export const TRANSFER_MS_MAX = 3_600_000;
 /** If a peer sends no block of its checkpoint for this long, another peer is asked. */
 export const BLOCK_MS_MAX = 10_000;
+/** How long all nodes have a new version of a machine before the log switches to it, so that a deploy can be taken back. */
+export const VERSION_PAUSE_MS = 600_000;
+/** How long a member that's away keeps the others from using a version of a machine that it lacks. */
+export const REPORT_COUNTS_MS = 3_600_000;

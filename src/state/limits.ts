@@ -24,6 +24,8 @@ export interface GroupLimits {
   /** Idempotency keys, and their bytes with the results. */
   readonly keysMax: number;
   readonly keyBytesMax: number;
+  /** Whether the log stays until a node has restored a checkpoint of the same versions of the users' machines. */
+  readonly awaitsRestore: boolean;
 }
 
 export const GROUP_LIMITS: GroupLimits = {
@@ -31,4 +33,5 @@ export const GROUP_LIMITS: GroupLimits = {
   keyMs: RESEND_MS + COPY_MS,
   keysMax: 1_000_000,
   keyBytesMax: 256 * 1024 * 1024,
+  awaitsRestore: true,
 };

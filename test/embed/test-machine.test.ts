@@ -160,7 +160,7 @@ const CARELESS: Record<string, readonly [Members, string, string]> = {
   'has an async apply': [{ apply: async () => fail() }, 'apply returns something wrong', 'tea'],
   'invents a code': [{ apply: () => ({ rejected: 'no', code: 'SOLD_OUT' }) }, 'apply returns something wrong', 'tea'],
   'returns a Map': [{ apply: () => ({ result: { all: new Map() } }) }, 'apply returns something wrong', 'tea'],
-  'answers with a bigint': [{ query: (item: string) => item && 1n }, 'query returns something wrong', 'the start'],
+  'answers with a function': [{ query: () => () => 1 }, 'query returns something wrong', 'the start'],
   'changes its state in query': [
     {
       query() {

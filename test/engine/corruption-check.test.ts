@@ -18,6 +18,7 @@ class Compared {
   constructor(membership: Membership = votersNamed('a', 'b', 'c'), self = 'a', more: Partial<StateMachine> = SAVED) {
     this.group = new TestGroup({ self, machines: [{ name: 'm', apply: () => ({ result: null }), ...more }] });
     this.group.setMembership(membership);
+    this.group.parts.replicated.metadata.versions = new Map([['m', 1]]);
     this.group.parts.replicated.digest = () => this.sum;
   }
 
@@ -25,11 +26,13 @@ class Compared {
     this.group.parts.corruptionCheck.applied(instance);
   }
 
-  /** `differing`: place of the machine whose state differs. */
-  hears(peer: string, sum: number, instance = AT, differing = -1): void {
+  /** `differing`: name of the machine whose state differs. */
+  hears(peer: string, sum: number, instance = AT, differing = ''): void {
     const { corruptionCheck, replicated } = this.group.parts;
-    const digests = replicated.digests().map((digest, place) => (place === differing ? digest ^ 1 : digest));
-    corruptionCheck.heard(peer, { instance, sum, digests, versions: replicated.versions });
+    const digests = replicated
+      .digests()
+      .map((each) => (each.name === differing ? { ...each, digest: each.digest ^ 1 } : each));
+    corruptionCheck.heard(peer, { instance, sum, digests });
   }
 
   /** With whom this node differed, and whose state a majority had. */
@@ -62,10 +65,9 @@ test('a node halts when its state differs from that of a majority, and not befor
 
 test('a node that differs says which state machine does, and what the checksums are', () => {
   const node = new Compared();
-  const place = node.group.parts.replicated.machines.findIndex(({ name }) => name === 'm');
   node.applies();
-  node.hears('b', 2, AT, place);
-  node.hears('c', 2, AT, place);
+  node.hears('b', 2, AT, 'm');
+  node.hears('c', 2, AT, 'm');
   const facts = { instance: AT, peer: 'b', machines: 'm', mine: 1, theirs: 2, majority: 'theirs' };
   assert.deepEqual(node.group.notes.at(-1)?.facts, facts);
   const { difference } = node.group.parts.health;

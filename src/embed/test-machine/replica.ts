@@ -1,8 +1,8 @@
 // Calls a user's machine as a node would, and checks what each call returns.
 import { isUtf8 } from 'node:buffer';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isDeepStrictEqual } from 'node:util';
-import { copyOf, jsonCopyOf } from '../../state/copies.js';
+import { inspect, isDeepStrictEqual } from 'node:util';
+import { copyOf, jsonCopyOf, strictJsonOf } from '../../state/copies.js';
 import { outcomeOf } from '../../state/execution.js';
 import {
   type Applied,
@@ -109,11 +109,7 @@ export class Replica {
     const context = { machine: this.machine.name, timeMs: entry.context.timeMs };
     for (const question of has('query') ? questions : []) {
       // The questions are guesses, so the machine can refuse them.
-      const answer = this.#mayThrow('query', entry, () => {
-        const returned = this.#call('query', question, context);
-        copyOf(returned);
-        return jsonCopyOf(returned);
-      });
+      const answer = this.#mayThrow('query', entry, () => copyOf(this.#call('query', question, context)));
       answers.set(`query(${JSON.stringify(question)})`, answer);
     }
     return { answers, chunks: has('snapshot') ? await this.snapshot(entry) : undefined };
@@ -230,7 +226,14 @@ const SHOWN_MAX = 100;
 
 function textOf(value: unknown): string {
   if (typeof value !== 'object' && typeof value !== 'string') return String(value);
-  if (!(value instanceof Uint8Array)) return JSON.stringify(value);
+  if (!(value instanceof Uint8Array)) {
+    try {
+      return strictJsonOf(value);
+    } catch {
+      // An answer can be a Map, for example.
+      return inspect(value, { breakLength: Number.POSITIVE_INFINITY, depth: null });
+    }
+  }
   const bytes = Buffer.from(value);
   return isUtf8(bytes) && !bytes.includes(0) ? bytes.toString() : `0x${bytes.toString('hex')}`;
 }

@@ -47,21 +47,12 @@ function reportTo(origin: string, commands: readonly Command[], outcomes: readon
     // The first copy of a command had another outcome.
     const isCopy = !outcome.applied && outcome.code === 'duplicate';
     if (id.origin !== origin || isCopy) return OTHER;
-    const text = textOf(id, outcome);
-    if (outcome.applied && (text === null || text.length > left)) return textOf(id, NOT_KEPT);
-    left -= text?.length ?? 0;
+    const text = JSON.stringify([id.sequence, outcome]);
+    if (outcome.applied && text.length > left) return JSON.stringify([id.sequence, NOT_KEPT]);
+    left -= text.length;
     return text;
   });
   return `[${reported.join(',')}]`;
-}
-
-/** Returns null if the result of a user's machine cannot be written as JSON. */
-function textOf({ sequence }: ProposalId, outcome: CommandOutcome): string | null {
-  try {
-    return JSON.stringify([sequence, outcome]);
-  } catch {
-    return null;
-  }
 }
 
 /** Returns what a report says. The commands of others, and those that cannot be read, have another origin. */

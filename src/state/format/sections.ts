@@ -52,7 +52,7 @@ export async function* writeSections(
 }
 
 /** Returns the sections of a stream. One that the caller does not read is read and checked all the same. */
-export async function* readSections(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Section> {
+export async function* readSections(stream: SectionSource['parts']): AsyncGenerator<Section> {
   const reader = new FrameReader(stream);
   for (;;) {
     const { kind, bytes } = await reader.next();
@@ -103,11 +103,11 @@ function frame(kind: number, bytes: Uint8Array): Buffer {
 }
 
 class FrameReader {
-  readonly #blocks: AsyncIterator<Uint8Array>;
+  readonly #blocks: Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
   #held: Buffer = Buffer.alloc(0);
 
-  constructor(stream: AsyncIterable<Uint8Array>) {
-    this.#blocks = stream[Symbol.asyncIterator]();
+  constructor(stream: SectionSource['parts']) {
+    this.#blocks = Symbol.asyncIterator in stream ? stream[Symbol.asyncIterator]() : stream[Symbol.iterator]();
   }
 
   async next(): Promise<{ readonly kind: number; readonly bytes: Buffer }> {

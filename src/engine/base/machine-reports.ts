@@ -1,0 +1,180 @@
+// Knows which versions of the users' machines the nodes of a group have, and decides which version the next command gets.
+// Silence proves nothing: a member that's away counts with its last report, which nodes store and pass on to each other.
+import type { Millis, NodeId } from '../../core/ids.js';
+import { memberOf } from '../../core/membership.js';
+import type { ReplicatedState } from '../../state/replicated-state.js';
+import { versionOf } from '../../state/state-machine.js';
+import { REPORT_COUNTS_MS } from '../limits.js';
+import type { KnownMachine, MachineReport } from '../messages.js';
+import type { Clock, PeerHello } from '../ports.js';
+import type { PeerTracker } from './peer-tracker.js';
+
+/** The parts of the group that this one uses. */
+interface Uses {
+  readonly clock: Clock;
+  readonly replicated: ReplicatedState;
+  readonly tracker: PeerTracker;
+  readonly pauseMs: Millis;
+  /** The reports in group `main`, or null if this is that group. */
+  readonly ofMain: MachineReports | null;
+}
+
+type Machines = readonly KnownMachine[];
+
+interface Report extends Omit<MachineReport, 'awayMs'> {
+  /** When the node was last connected, or the latest time at which it can have been. */
+  seenAt: Millis;
+  /** Whether the node itself has told this process. */
+  readonly isFirstHand: boolean;
+}
+
+export class MachineReports {
+  readonly #group: Uses;
+  /** Of the nodes with a store. */
+  readonly #reports = new Map<NodeId, Report>();
+  /** Of the connected guests, null until they report. One that has left never returns, because each has a new id. */
+  readonly #guests = new Map<NodeId, Machines | null>();
+  /** What nodes had until recently. Each delays newer versions until the deploy can no longer be taken back. */
+  #recent: { readonly machines: Machines; readonly until: Millis }[] = [];
+
+  constructor(group: Uses) {
+    this.#group = group;
+    // This process may be the last step of a deploy.
+    this.#replaced([]);
+  }
+
+  /** What this node reports. */
+  get own(): Machines {
+    const { own, restored } = this.#group.replicated;
+    return Array.from(own, ([name, machine]) => {
+      return { name, version: versionOf(machine), isRestored: restored.get(name) === true };
+    });
+  }
+
+  /** The reports of the other nodes, to store and to pass on. */
+  get others(): readonly MachineReport[] {
+    return Array.from(this.#reports.values(), (report) => {
+      const { id, store, epoch, machines } = report;
+      return { id, store, epoch, machines, awayMs: Math.floor(this.#awayMs(report)) };
+    });
+  }
+
+  guestConnected(id: NodeId): void {
+    this.#guests.set(id, this.#guests.get(id) ?? null);
+  }
+
+  disconnected(id: NodeId): void {
+    const report = this.#reports.get(id);
+    if (report !== undefined) report.seenAt = this.#group.clock.now();
+    const machines = this.#guests.get(id);
+    if (machines != null) this.#replaced(machines);
+    this.#guests.delete(id);
+  }
+
+  heard({ id, store }: PeerHello, epoch: number, machines: Machines): void {
+    if (this.#guests.has(id)) this.#guests.set(id, machines);
+    else this.#set({ id, store, epoch, machines, seenAt: this.#group.clock.now(), isFirstHand: true });
+  }
+
+  /** Adds what the store or a peer knows. Returns whether any of it is new. */
+  learned(reports: readonly MachineReport[]): boolean {
+    const { clock, tracker } = this.#group;
+    let isNew = false;
+    for (const { awayMs, ...report } of reports) {
+      const known = this.#reports.get(report.id);
+      const seenAt = clock.now() - awayMs;
+      const isObsolete = awayMs >= REPORT_COUNTS_MS && !this.#isMember(report.id);
+      if (report.id === tracker.self || isObsolete || (known !== undefined && known.store !== report.store)) continue;
+      if (known === undefined || known.epoch < report.epoch) {
+        this.#set({ ...report, seenAt, isFirstHand: false });
+        isNew = true;
+      } else if (!known.isFirstHand && known.epoch === report.epoch) known.seenAt = Math.min(known.seenAt, seenAt);
+    }
+    return isNew;
+  }
+
+  /** Returns the version for the next command of a machine, or 0 if a node lacks the one that it needs. */
+  readonly nextVersion = (machine: string, used: number, needed: number): number => {
+    if (needed <= used && used === this.#ownVersion(machine)) return used;
+    const common = Math.min(...this.#versionsOf(machine).values());
+    if (needed > Math.max(used, common)) return 0;
+    return used === 0 ? common : Math.max(used, needed, this.#settled(machine, common));
+  };
+
+  /** Returns the nodes that lack this version of a machine. */
+  without(machine: string, version: number): readonly NodeId[] {
+    return [...this.#versionsOf(machine)].flatMap(([id, has]) => (has < version ? [id] : [])).sort();
+  }
+
+  /** Returns whether the next command of a machine gets this version, even if it doesn't need it. */
+  isDue(machine: string, version: number): boolean {
+    return this.nextVersion(machine, this.#group.replicated.usedVersion(machine) ?? 0, 1) >= version;
+  }
+
+  /** Returns whether a node has restored a snapshot of this version of a machine. A failure on this node overrides that. */
+  isRestored(machine: string, version: number): boolean {
+    const { restored, databases } = this.#group.replicated;
+    // Checkpoints leave databases out.
+    if (databases.names.has(machine)) return true;
+    const proves = (known: KnownMachine) => known.name === machine && known.version === version && known.isRestored;
+    return restored.get(machine) ?? [...this.#reports.values()].some(({ machines }) => machines.some(proves));
+  }
+
+  /** Returns the highest version up to `common` that all nodes have had for the whole pause. */
+  #settled(machine: string, common: number): number {
+    const now = this.#group.clock.now();
+    return Math.min(
+      common,
+      ...this.#recent.flatMap(({ machines, until }) => (now < until ? versionIn(machines, machine) : [])),
+    );
+  }
+
+  /** Returns the version of a machine on each node that counts, or 0 where it's missing. */
+  #versionsOf(machine: string): ReadonlyMap<NodeId, number> {
+    const { tracker, ofMain } = this.#group;
+    const versions = new Map([[tracker.self, this.#ownVersion(machine)]]);
+    // A node that hasn't opened a new group yet will create its machines with the same app.
+    const sources = ofMain !== null && ofMain.#ownVersion(machine) > 0 ? [ofMain, this] : [this];
+    for (const source of sources) {
+      for (const [id, machines] of source.#guests)
+        if (machines !== null) versions.set(id, versionIn(machines, machine));
+      for (const report of source.#reports.values()) {
+        const counts = this.#isMember(report.id) && this.#awayMs(report) < REPORT_COUNTS_MS;
+        if (counts) versions.set(report.id, versionIn(report.machines, machine));
+      }
+    }
+    return versions;
+  }
+
+  #set(report: Report): void {
+    this.#replaced(this.#reports.get(report.id)?.machines ?? []);
+    this.#reports.set(report.id, report);
+    for (const other of this.#reports.values()) {
+      if (!this.#isMember(other.id) && this.#awayMs(other) >= REPORT_COUNTS_MS) this.#reports.delete(other.id);
+    }
+  }
+
+  /** Called when no node has these machines any longer. */
+  #replaced(machines: Machines): void {
+    const now = this.#group.clock.now();
+    if (this.own.every(({ name, version }) => versionIn(machines, name) >= version)) return;
+    this.#recent = [...this.#recent.filter(({ until }) => now < until), { machines, until: now + this.#group.pauseMs }];
+  }
+
+  #ownVersion(name: string): number {
+    const machine = this.#group.replicated.own.get(name);
+    return machine === undefined ? 0 : versionOf(machine);
+  }
+
+  #isMember(id: NodeId): boolean {
+    return memberOf(this.#group.tracker.current, id) !== undefined;
+  }
+
+  #awayMs({ id, seenAt }: Report): Millis {
+    return this.#group.tracker.isLive(id) ? 0 : this.#group.clock.now() - seenAt;
+  }
+}
+
+function versionIn(machines: Machines, machine: string): number {
+  return machines.find(({ name }) => name === machine)?.version ?? 0;
+}
