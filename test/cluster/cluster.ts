@@ -107,7 +107,7 @@ export class Cluster {
   }
 
   startAll(): void {
-    for (const node of this.nodes) if (!node.isRunning) node.start();
+    for (const node of this.nodes) node.startIfStopped();
   }
 
   async untilReady(): Promise<void> {

@@ -14,12 +14,12 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   'is killed': async ({ random }, node) => {
     await node.kill();
     await pause(random.below(3000));
-    node.start();
+    node.startIfStopped();
   },
   'loses power': async (scene, node) => {
     cutPower(scene, node);
     await pause(scene.random.below(5000));
-    node.start();
+    node.startIfStopped();
   },
   'and all others lose power': async (scene) => {
     // Others may join meanwhile.
@@ -27,7 +27,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     for (const node of nodes) cutPower(scene, node);
     for (const node of nodes) {
       await pause(scene.random.below(1000));
-      node.start();
+      node.startIfStopped();
     }
   },
   'is frozen': async ({ random }, node) => {
@@ -55,14 +55,14 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   'is restarted with another lease': async ({ random }, node) => {
     await node.stop();
     node.settings = { ...node.settings, PAXMESH_LEASE_MS: String(1000 + random.below(10_000)) };
-    node.start();
+    node.startIfStopped();
   },
   'is restarted while all clients rest': async (scene, node) => {
     const restMs = 5000 + scene.random.below(20_000);
     scene.rest(restMs);
     await pause(restMs - 3000);
     await node.stop();
-    node.start();
+    node.startIfStopped();
   },
   'has a full disk': async ({ random, simulation: { nodes } }, node) => {
     nodes.diskOf(node).capacity = 0;

@@ -64,7 +64,7 @@ async function runOnce(
       const env = { PAXMESH_LEASE_MS: String(leaseMs) };
       const cluster = await Cluster.start({ chaos: true, env, envOf: workload.settings ?? (() => ({})) });
       try {
-        scene = new Scene(simulation, cluster, BUSY_MS, injectFaults);
+        scene = new Scene(simulation, cluster, workload.busyMs ?? BUSY_MS, injectFaults);
         await Promise.race([workload(scene), scene.broken]);
         const [difference] = simulation.nodes.differences;
         scene.check(difference === undefined, `a node differs from the others: ${difference}`);

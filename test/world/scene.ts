@@ -18,6 +18,8 @@ export interface Workload {
   (scene: Scene): Promise<void>;
   /** The size of each node's disk. Default: any. */
   readonly diskBytes?: number;
+  /** How long clients work and faults happen. Default: 20 seconds. */
+  readonly busyMs?: number;
   /** Settings of each node. */
   readonly settings?: (id: string) => Readonly<Record<string, string>>;
 }
