@@ -1,0 +1,67 @@
+// Deploys the machine of docs/change-a-machine.md to real servers, and runs the commands of that page at each step.
+// only in test:all
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { testMachine } from 'paxmesh/test';
+import { Cluster } from '../cluster/cluster.js';
+import { cleanEnvironment, eventually, type NodeProcess } from '../cluster/node-process.js';
+import { examplesOf, outputPattern, Shell } from './shell-examples.js';
+
+const pageOf = (name: string) => readFileSync(new URL(`docs/${name}.md`, import.meta.resolve('#package.json')), 'utf8');
+const blockOf = (page: string, kind: string) =>
+  new RegExp(`^\`\`\`${kind}\\n([^]*?)\\n\`\`\`$`, 'm').exec(page)?.[1] ?? '';
+
+test('a machine is changed, rolled back and changed for good, as the page shows', async (context) => {
+  const page = pageOf('change-a-machine');
+  const cluster = await Cluster.make();
+  const shell = new Shell({ cwd: cluster.directory, env: cleanEnvironment() });
+  context.after(() => shell.close());
+  context.after(() => cluster.close());
+  const [old = '', changed = ''] = [pageOf('state-machines'), page].map((markdown, place) => {
+    const file = join(cluster.directory, `seats-${place + 1}.mjs`);
+    writeFileSync(file, blockOf(markdown, 'js'));
+    return file;
+  });
+  const commands = [
+    { seat: 'row1', guest: 'ada' },
+    { seat: 'row2', guest: 'zoë' },
+    { seat: 'row1', upgrade: true },
+  ];
+  await testMachine((await import(pathToFileURL(changed).href)).seats, commands);
+
+  const restart = async (file: string, nodes: readonly NodeProcess[]) => {
+    for (const node of nodes) {
+      await node.kill();
+      node.settings = { ...node.settings, PAXMESH_MACHINES: file };
+      node.start();
+    }
+  };
+  const deploy = async (file: string, nodes: readonly NodeProcess[]) => {
+    await restart(file, nodes);
+    await cluster.untilReady();
+  };
+  const run = async (heading: string) => {
+    const examples = examplesOf(page.split('\n## ').find((section) => section.startsWith(heading)) ?? '');
+    assert.ok(examples.length > 0);
+    for (const example of examples) {
+      const command = example.command.replace(/localhost:700(\d)/, (_, node) => `-s ${cluster.urls[node - 1]}`);
+      assert.match((await shell.run(command)).trim(), outputPattern(example), `$ ${command}`);
+    }
+  };
+  const [a, b, c] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
+  await restart(changed, [a, b]);
+  await deploy(old, [c]);
+  await run('Switch a feature on');
+  await deploy(changed, [c]);
+  await run('Roll back');
+  assert.ok((await fetch(`${c.url}/v1/groups/main/checkpoints`, { method: 'POST' })).ok);
+  await deploy(old, [c]);
+  assert.deepEqual(await (await fetch(`${c.url}/v1/groups/main/machines/seats`)).json(), { row1: 'ada', row2: 'ada' });
+  await deploy(changed, [c]);
+  await run("When it's too late");
+  await restart(old, [c]);
+  await eventually('c says what to deploy', () => (c.log + c.stderr).includes(blockOf(page, 'text')));
+});
