@@ -22,16 +22,16 @@ class Fleet {
   used = 1;
   /** The highest version that a command has asked for, by machine. */
   readonly needed = new Map<string, number>();
+  /** The app whose snapshots lose data, or 0. */
+  readonly lossy: number;
   readonly #scene: Scene;
   /** When each node first started with an app or a later one, by `node app`. */
   readonly #since = new Map<string, number>();
   readonly #versions = new Map<string, number>();
-  /** The snapshots of this app lose data. */
-  readonly #lossy: number;
 
   constructor(scene: Scene) {
     this.#scene = scene;
-    this.#lossy = scene.random.below(3) === 0 ? NEWEST : 0;
+    this.lossy = scene.random.below(3) === 0 ? NEWEST : 0;
   }
 
   machinesFor(id: string): readonly StateMachine[] {
@@ -40,7 +40,7 @@ class Fleet {
       if (!this.#since.has(`${id} ${each}`)) this.#since.set(`${id} ${each}`, this.#scene.now);
     }
     return NAMES.filter((name) => (MACHINES[name] ?? 0) <= app).map((name) => {
-      const machine = purse(app, { name, isLossy: app === this.#lossy });
+      const machine = purse(app, { name, isLossy: app === this.lossy });
       const apply: StateMachine['apply'] = (command, context) => {
         this.#applies(name, context.version);
         return machine.apply(command, context);
@@ -142,6 +142,11 @@ export const deploys: Workload = Object.assign(
     });
     await scene.quiet();
 
+    for (const { id, log } of fleet.lossy === 0 ? cluster.nodes : []) {
+      // The former checkpoint would hide the fault.
+      const [damage] = /.*checkpoint-damaged.*/.exec(log) ?? [];
+      scene.check(damage === undefined, `${id} cannot use a checkpoint of a correct machine: ${damage}`, 'operator');
+    }
     const applied = new Map<string, string>();
     for (const name of NAMES) {
       const answers = await Promise.all(
