@@ -60,11 +60,12 @@ export class OwnDatabases {
     return Object.fromEntries(this.#given);
   }
 
-  /** Called when the state of all machines was replaced by that after `instance`. */
-  replaced(instance: InstanceId): void {
-    for (const name of this.names) this.#given.set(name, instance);
-    this.#opened.clear();
-    this.furthest = -1;
+  /** Called when the state of a machine was replaced by that after `instance`. */
+  replaced(machine: string, instance: InstanceId): void {
+    if (!this.names.has(machine)) return;
+    this.#given.set(machine, instance);
+    this.#opened.delete(machine);
+    this.furthest = Math.max(-1, ...this.#opened.values());
   }
 
   /** Lets the machines store what the commands of an instance have changed. Throws Halt. */

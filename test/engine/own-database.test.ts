@@ -208,3 +208,29 @@ test('a node with an empty store does not start with the database of another one
   await world.agree(['one']);
   await assert.rejects(world.cluster.wipe('c'), /the store is empty, but the database of machine texts has instance/);
 });
+
+test('a machine that gets its first command after the last checkpoint applies it only once', async () => {
+  const world = await World.start();
+  const { cluster } = world;
+  const filler = { machine: 'log', encoding: 'utf8', bytes: Buffer.of(65) } as const;
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ keepInstances: KEEP, keepDays: 0 }));
+  cluster.kill('c');
+  for (let count = 0; count < 2 * KEEP; count++) await cluster.result(cluster.group('a').proposals.submit(filler));
+  await cluster.startNode('c');
+  await cluster.until('c has a checkpoint of a peer', () => cluster.notes.some(({ name }) => name === 'installed'));
+  await world.say('one');
+  await world.agree(['one']);
+  cluster.kill('c');
+  await cluster.startNode('c');
+  await world.say('two');
+  await world.agree(['one', 'two']);
+});
+
+test('a node that was restored from a backup takes checkpoints before its machine has had a command', async () => {
+  const parts: Uint8Array[] = [];
+  const { cluster: former } = await World.start();
+  for await (const part of await former.result(former.node('a').backup())) parts.push(part);
+  const world = new World();
+  const cluster = await Cluster.start({ machines: (id) => [world.machine(id)], backup: Buffer.concat(parts) });
+  await cluster.results(cluster.ids.map((id) => cluster.group(id).checkpoints.take()));
+});
