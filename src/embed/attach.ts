@@ -70,8 +70,10 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
     void close().then(() => done?.());
     return server;
   };
+  host.isAttaching = true;
   try {
     await runtime.start(START_MS_MAX);
+    host.isAttaching = false;
   } catch (error) {
     forgetSignals();
     await runtime.close();
