@@ -19,7 +19,7 @@ interface Outgoing {
   readonly socket: { readonly connecting: boolean; readonly secureConnecting?: boolean } | null;
   on(event: 'error', listener: (error: Error) => void): void;
   once(event: 'close', listener: () => void): void;
-  destroy(error: Error): void;
+  destroy(): void;
   end(body?: string | Uint8Array): void;
 }
 
@@ -74,12 +74,15 @@ function send(
     const { statusCode: status } = answer;
     const isRedirected = status >= 300 && status < 400 && answer.headers['location'] !== undefined;
     if (isRedirected) answer.destroy();
-    resolve(isRedirected ? globalThis.fetch(url, init) : responseOf(answer));
+    resolve(isRedirected ? globalThis.fetch(url, init) : responseOf(answer, signal));
   });
   const cut = (): void => {
     const { socket } = request;
     const isConnected = socket !== null && !socket.connecting && socket.secureConnecting !== true;
-    request.destroy(Object.assign(new Error('cut'), isConnected ? {} : { code: NOT_CONNECTED }));
+    const cause = Object.assign(new Error('cut'), isConnected ? {} : { code: NOT_CONNECTED });
+    reject(new TypeError('fetch failed', { cause }));
+    // The socket would emit an error that is passed here, and after a complete answer it has no listener for that.
+    request.destroy();
   };
   signal?.addEventListener('abort', cut);
   request.once('close', () => signal?.removeEventListener('abort', cut));
@@ -95,11 +98,11 @@ function lengthOf(body: string | Uint8Array | undefined): Readonly<Record<string
 const encoder = new TextEncoder();
 
 /** Returns the parts of a response that exchange.ts needs. */
-function responseOf(answer: Incoming): Response {
+function responseOf(answer: Incoming, signal: RequestInit['signal']): Response {
   const { statusCode: status, headers } = answer;
   // Readers are told by `errored`.
   answer.on('error', () => undefined);
-  const read = (): Promise<{ readonly done: boolean; readonly value?: Uint8Array }> => next(answer);
+  const read = (): Promise<{ readonly done: boolean; readonly value?: Uint8Array }> => next(answer, signal);
   const response = {
     status,
     ok: status >= 200 && status < 300,
@@ -116,8 +119,13 @@ function responseOf(answer: Incoming): Response {
   return response as unknown as Response;
 }
 
-async function next(answer: Incoming): Promise<{ readonly done: boolean; readonly value?: Uint8Array }> {
+async function next(
+  answer: Incoming,
+  signal: RequestInit['signal'],
+): Promise<{ readonly done: boolean; readonly value?: Uint8Array }> {
   for (;;) {
+    // Node.js drops the unread part of a destroyed request, and then reports a normal end.
+    if (signal?.aborted === true) throw new Error('cut');
     const value = answer.read();
     if (value !== null) return { done: false, value };
     if (answer.readableEnded) return { done: true };
