@@ -1,25 +1,30 @@
 import { isPaxmeshError } from './errors.js';
-import { afterTurn } from './platform.js';
+import { afterTurn, warn } from './platform.js';
 
 /**
- * The promise of background work. If an app does not await it, Node.js would end the process when the cluster refuses
- * the work, so this prints the error instead.
+ * The promise of background work, which can ask whether the app awaits it. If it doesn't, Node.js would end the process
+ * when the call is refused, so this prints the error instead.
  */
 export class Background<Result> extends Promise<Result> {
   #isAwaited = false;
 
-  constructor(what: string, work: Promise<Result>) {
-    super((resolve, reject) => void work.then(resolve, reject));
-    super.then(undefined, (error) => this.#failed(what, error));
+  constructor(what: string, work: (isAwaited: () => Promise<boolean>) => Promise<Result>) {
+    let settle = (_: Promise<Result>): void => undefined;
+    super((resolve) => {
+      settle = resolve;
+    });
+    settle(work(() => this.#findOut()));
+    super.then(undefined, async (error) => {
+      if (await this.#findOut()) return;
+      if (!isPaxmeshError(error)) throw error;
+      warn(`${what} has ended: ${error.message}`);
+    });
   }
 
-  async #failed(what: string, error: unknown): Promise<void> {
+  async #findOut(): Promise<boolean> {
     // Node.js waits this long before it reports a rejection as unhandled.
-    await new Promise<void>((resolve) => afterTurn(resolve));
-    if (this.#isAwaited) return;
-    if (!isPaxmeshError(error)) throw error;
-    // biome-ignore lint/suspicious/noConsole: the developer must learn that it has ended.
-    console.warn(`${what} has ended: ${error.message}`);
+    if (!this.#isAwaited) await new Promise<void>((resolve) => afterTurn(resolve));
+    return this.#isAwaited;
   }
 
   static override get [Symbol.species](): PromiseConstructor {

@@ -1,100 +1,112 @@
 // Reads a stream of Server-Sent Events. After a lost connection it continues on any node that answers.
 import { either } from './abort.js';
 import type { Requests } from './connection.js';
-import { forApp, isPassing, isPaxmeshError, newHistory } from './errors.js';
+import { forApp, isPaxmeshError, newHistory, reasonFor } from './errors.js';
+import { foreignAnswer, parse } from './exchange.js';
 import type { Request } from './nodes.js';
-import { Deadline, pause } from './time.js';
+import { warn } from './platform.js';
+import { isRefusal, retriesOf } from './retries.js';
+import { pause } from './time.js';
 
 const PAUSE_MS = 250;
+/** After this many failures in a row, the pauses are longer. */
+const QUICK_FAILURES = 20;
+const LONG_PAUSE_MS = 1000;
 /** A single lost connection, for example because a node restarts, does not count as a failure. */
 const FAILURES_MIN = 2;
-/**
- * How long errors may last before the first frame, when the address may be wrong, and how long refusals may last,
- * because nodes learn of new tokens at different times.
- */
-const GRACE_MS = 15_000;
+/** How long a stream waits for a cluster that has never answered. */
+const FIRST_MS = 15_000;
 
-export interface ErrorReports {
-  /**
-   * Called with the reason if no frames arrive: once all nodes have failed, and once per kind of error until the next
-   * frame.
-   */
-  readonly report: (error: unknown) => void;
-  /** Whether to also report errors before the first frame. Otherwise they are thrown. */
+/** A mirror has no reader that an error could be thrown to. */
+export interface Mirroring {
+  /** Default: prints a warning. */
+  readonly onError: ((error: unknown) => void) | undefined;
+  /** Whether errors before the first frame are reported, too. Otherwise they are thrown. */
   readonly fromStart: boolean;
 }
 
-/** Decides whether an error of the stream is reported, thrown or ignored. */
-class Failures {
-  readonly #nodeCount: number;
-  readonly #reports: ErrorReports | undefined;
-  readonly #first = new Deadline(GRACE_MS);
-  /** Runs since the first refusal. */
-  #refusal: Deadline | null = null;
-  #isKnown = false;
+/** Reports why no frames arrive: once all nodes have failed, and once per kind of error until the next frame. */
+class Reports {
+  readonly #requests: Requests;
+  readonly #report: (error: unknown) => void;
   #count = 0;
   readonly #reported = new Set<string>();
 
-  constructor(nodeCount: number, reports: ErrorReports | undefined) {
-    this.#nodeCount = nodeCount;
-    this.#reports = reports;
+  constructor(requests: Requests, what: string, { onError }: Mirroring) {
+    this.#requests = requests;
+    const print = (error: unknown): void => {
+      // An outage gets its line when it has lasted for a while.
+      if (requests.hasAnswered && !isRefusal(error)) return;
+      warn(`${what} does not follow the cluster: ${isPaxmeshError(error) ? reasonFor(error) : error}`);
+    };
+    this.#report = onError ?? print;
   }
 
-  /** A frame has arrived. */
-  end(): void {
-    this.#isKnown = true;
-    this.#refusal = null;
+  clear(): void {
     this.#count = 0;
     this.#reported.clear();
   }
 
-  /** Throws the error if the reader of the stream has to handle it. */
   add(error: unknown): void {
-    if (this.#reports !== undefined && (this.#isKnown || this.#reports.fromStart)) this.#report(error, this.#reports);
-    else if (!this.#isKnown) {
-      if (!isPassing(error) || this.#first.leftMs === 0) throw forApp(error);
-    } else if (isPassing(error)) this.#refusal = null;
-    else {
-      this.#refusal ??= new Deadline(GRACE_MS);
-      if (this.#refusal.leftMs === 0) throw forApp(error);
-    }
-  }
-
-  #report(error: unknown, { report }: ErrorReports): void {
     this.#count += 1;
     const kind = isPaxmeshError(error) ? error.code : String(error);
-    if (this.#count < Math.max(this.#nodeCount, FAILURES_MIN) || this.#reported.has(kind)) return;
+    if (this.#count < Math.max(this.#requests.nodeCount, FAILURES_MIN) || this.#reported.has(kind)) return;
     this.#reported.add(kind);
     // If the callback throws, the stream must not end silently.
-    void Promise.resolve(error).then(report);
+    void Promise.resolve(error).then(this.#report);
   }
 }
 
 /**
- * Calls `request` for each connection, so that it starts at the caller's current position. After the first frame, it
- * waits for the end of an outage, and throws only refusals that last. With `reports`, neither ends the stream.
+ * Calls `request` for each connection, so that it starts at the caller's current position. Throws the errors that
+ * Retries considers final, except for a mirror. `what` names the stream in messages.
  */
 export async function* frames<Frame>(
   requests: Requests,
+  what: string,
   request: () => Request,
-  reports?: ErrorReports,
+  mirroring?: Mirroring,
 ): AsyncGenerator<Frame, void> {
   const signal = either(request().signal, requests.closing);
-  const failures = new Failures(requests.nodeCount, reports);
-  for (;;) {
+  const retries = retriesOf(requests, mirroring?.onError === undefined ? what : null, FIRST_MS);
+  const reports = mirroring && new Reports(requests, what, mirroring);
+  let isReported = mirroring?.fromStart === true;
+  for (let failures = 1; ; failures++) {
     try {
-      for await (const data of eventsIn(requests.stream({ ...request(), signal }))) {
-        failures.end();
-        yield JSON.parse(data) as Frame;
+      for await (const { frame } of framesIn(requests.stream({ ...request(), signal, failed: retries.failed }))) {
+        retries.served();
+        reports?.clear();
+        isReported = true;
+        failures = 1;
+        yield frame as Frame;
       }
     } catch (error) {
       if (signal.aborted) return;
-      if (newHistory(error) === null) failures.add(error);
-      // The caller's position is no longer valid. A watch then gets the complete current state.
-      else if (request().query?.['watch'] !== true) throw error;
+      if (newHistory(error) !== null) {
+        // The caller's position is no longer valid. A watch then gets the complete current state.
+        if (request().query?.['watch'] !== true) throw error;
+      } else {
+        retries.failed(error);
+        if (reports !== undefined && isReported) reports.add(error);
+        else retries.check(forApp(error));
+      }
     }
-    await pause(PAUSE_MS, signal).catch(() => undefined);
+    await pause(failures < QUICK_FAILURES ? PAUSE_MS : LONG_PAUSE_MS, signal).catch(() => undefined);
   }
+}
+
+/** Returns each frame with its text. Throws if a proxy has answered with something else, such as a page. */
+export async function* framesIn(
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<{ readonly frame: object; readonly text: string }, void> {
+  let isEmpty = true;
+  for await (const text of eventsIn(chunks)) {
+    const frame = parse(text, 200) as { readonly type?: unknown } | null;
+    if (typeof frame?.type !== 'string') throw foreignAnswer(200);
+    isEmpty = false;
+    yield { frame, text };
+  }
+  if (isEmpty) throw foreignAnswer(200);
 }
 
 /** Returns the data of each event. */

@@ -1,8 +1,8 @@
 // Renews a lock and detects its end. It is valid for nine tenths of its lifetime after the last successful
 // request was sent, so it ends in this process before it can end in the cluster.
 import { either, onAbort } from './abort.js';
-import type { Requests } from './connection.js';
-import { isPassing, isPaxmeshError, PaxmeshError } from './errors.js';
+import type { Command, Requests } from './connection.js';
+import { type ErrorDetails, isPassing, isPaxmeshError, PaxmeshError } from './errors.js';
 import type { Request } from './nodes.js';
 import { clock } from './platform.js';
 import { pause, Stopwatch } from './time.js';
@@ -23,6 +23,7 @@ interface LockTerms {
   /** The request that waits for a held lock. */
   readonly waiting: Request | undefined;
   readonly places: number | undefined;
+  readonly failed: Command['failed'];
 }
 
 export interface LeaseTerms {
@@ -71,13 +72,13 @@ export class Lease {
   }
 
   static async acquire(requests: Requests, terms: LeaseTerms, lock: Partial<LockTerms> = {}): Promise<Lease> {
-    const { waiting, places } = lock;
+    const { waiting, places, failed } = lock;
     // The lifetime starts with the first request, because that one may have acquired the lock.
     const since = new Stopwatch();
     const { holding, ttlMs, signal } = terms;
     const value = { op: 'acquire', ...holding, ttlMs, places };
     const undo = (late: Granted) => releaseLease(requests, grantedOf(holding, late), late.fence, requests.gid);
-    const command = { machine: 'lock', value, signal, undo, waiting };
+    const command = { machine: 'lock', value, signal, undo, waiting, failed };
     const requested = { gid: requests.gid, skip: (ms: number) => since.skip(ms) };
     leases.add(requested);
     try {
@@ -199,7 +200,8 @@ export class Lease {
     clock.clearTimeout(this.#endTimer);
     this.#forget();
     this.#ended.abort();
-    this.#notified.abort(lost(this.#terms.holding, what, cause));
+    const facts = this.#leftMs > 0 ? {} : { silentMs: Math.round(this.#since.elapsedMs) };
+    this.#notified.abort(lost(this.#terms.holding, what, { cause, facts }));
   }
 }
 
@@ -219,8 +221,8 @@ function grantedOf(holding: Name, { name }: Granted): Name {
 }
 
 /** `what`: how it has ended. */
-function lost({ name }: Name, what: string, cause?: unknown): PaxmeshError {
-  return new PaxmeshError('lock-lost', `the lock ${name} ${what}`, { cause });
+function lost({ name }: Name, what: string, details: ErrorDetails = {}): PaxmeshError {
+  return new PaxmeshError('lock-lost', `the lock ${name} ${what}`, details);
 }
 
 /** Sends commands only while a lock is held. With `ifLock`, the cluster also rejects those that arrive too late. */
@@ -229,6 +231,9 @@ export function whileHeld(requests: Requests, lease: Lease, ifLock: string): Req
     renewals: requests.renewals,
     closing: requests.closing,
     nodeCount: requests.nodeCount,
+    get hasAnswered() {
+      return requests.hasAnswered;
+    },
     get gid() {
       return requests.gid;
     },

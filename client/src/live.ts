@@ -37,16 +37,26 @@ export function liveAt<View>(address: string, show: (view: View) => void): () =>
   // for proxies that pass none.
   let isSocket = false;
   let hasSockets = false;
+  /** Says that the page is out of date. */
+  let warning: ReturnType<typeof setTimeout> | undefined;
   const page = {
     connect(): void {
       isSocket = hasSockets || !isSocket;
       source = isSocket ? new WebSocket(url.replace(/^http/, 'ws'), 'paxmesh.live') : new EventSource(url);
       source.onmessage = ({ data }) => {
+        let message: Parts;
+        try {
+          message = JSON.parse(data);
+        } catch {
+          // A proxy has answered.
+          return page.again();
+        }
         pauseMs = 250;
         hasSockets ||= isSocket;
-        const message = JSON.parse(data);
+        clearTimeout(warning);
+        warning = undefined;
         if (!isSocket) view = message;
-        else view = 'changes' in message ? page.withChanges(view, message.changes) : message.view;
+        else view = 'changes' in message ? page.withChanges(view, message['changes'] as Change[]) : message['view'];
         show(view as View);
       };
       source.onerror = page.again;
@@ -54,12 +64,23 @@ export function liveAt<View>(address: string, show: (view: View) => void): () =>
     },
 
     again(): void {
-      page.stop();
+      page.close();
+      warning ??= setTimeout(page.warn, 10_000);
       timer = setTimeout(page.connect, pauseMs);
       pauseMs = Math.min(pauseMs * 2, 10_000);
     },
 
+    warn(): void {
+      // biome-ignore lint/suspicious/noConsole: the page shows an old view, and its developer should know.
+      console.warn(`the live view at ${url} is waiting for its server`);
+    },
+
     stop(): void {
+      clearTimeout(warning);
+      page.close();
+    },
+
+    close(): void {
       clearTimeout(timer);
       source.onerror = () => undefined;
       source.onclose = () => undefined;

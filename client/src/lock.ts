@@ -1,14 +1,15 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { either } from './abort.js';
 import type { Requests } from './connection.js';
-import { isPaxmeshError } from './errors.js';
+import { isForeign, isOutage, isPaxmeshError } from './errors.js';
 import { randomText } from './idempotency-keys.js';
 import { Lease, whileHeld } from './lease.js';
 import type { Request } from './nodes.js';
 import { Operations } from './operations.js';
 import { checkName, checkNumber, checkOptions, encodeName } from './options.js';
 import { processName } from './platform.js';
-import { Deadline } from './time.js';
+import { isRefusal, type Retries, retriesOf } from './retries.js';
+import { Deadline, pause } from './time.js';
 
 export interface LockOptions {
   /**
@@ -28,6 +29,7 @@ const TTL_MS_MIN = 1000;
 const OPTIONS = { ttlMs: true, waitMs: true, owner: true, signal: true } as const;
 /** Longest wait of one request. It is limited to detect nodes that have stopped answering. */
 const REQUEST_MS_MAX = 15_000;
+const RETRY_MS = 1000;
 
 /** The cluster rejects writes made through a lock (`lock.kv`, `lock.propose`, …) once the lock has ended. */
 export class Lock extends Operations implements AsyncDisposable {
@@ -66,15 +68,19 @@ export class Lock extends Operations implements AsyncDisposable {
   }
 }
 
-/**
- * `places`: the size of a semaphore, whose locks are `name/0`, `name/1` and so on. Throws lock-held if none is free
- * within `waitMs`.
- */
+interface LockKind {
+  /** The size of a semaphore, whose locks are `name/0`, `name/1` and so on. */
+  readonly places?: number;
+  /** Only for `lead`, which handles each refusal itself if nobody awaits it. */
+  readonly leader?: { readonly retries: Retries; readonly isAwaited: () => Promise<boolean> };
+}
+
+/** Throws lock-held if no lock is free within `waitMs`. Until then, it also waits for the end of an outage. */
 export async function acquireLock(
   requests: Requests,
   name: string,
   options: LockOptions = {},
-  places?: number,
+  { places, leader }: LockKind = {},
 ): Promise<Lock> {
   checkName(name);
   checkOptions(options, OPTIONS);
@@ -83,15 +89,28 @@ export async function acquireLock(
   checkNumber('waitMs', waitMs, 0);
   const terms = { holding: { name, owner }, ttlMs, signal: either(signal, requests.closing) };
   const deadline = new Deadline(waitMs);
+  const retries = leader?.retries ?? retriesOf(requests, `lock ${name}`);
+  const failed = waitMs === 0 ? undefined : retries.failed;
   // Keeps its place in line from one request to the next.
   const waiter = randomText();
-  for (;;) {
-    const waiting = waitingRequest(name, { owner, ttlMs, places, waiter }, Math.min(deadline.leftMs, REQUEST_MS_MAX));
+  // A leader first asks without waiting, because the answer proves that its address and its token are right.
+  for (let requestMs = leader === undefined ? REQUEST_MS_MAX : 0; ; ) {
+    const waiting = waitingRequest(name, { owner, ttlMs, places, waiter }, Math.min(deadline.leftMs, requestMs));
     try {
-      const lease = await Lease.acquire(requests, terms, { waiting, places });
+      const lease = await Lease.acquire(requests, terms, { waiting, places, failed });
+      retries.served();
       return new Lock(requests, lease);
     } catch (error) {
-      if (!isPaxmeshError(error, 'lock-held', 'lock-lost', 'cancelled') || deadline.leftMs === 0) throw error;
+      if (deadline.leftMs === 0) throw error;
+      if (isPaxmeshError(error, 'lock-held', 'lock-lost', 'cancelled')) {
+        retries.served();
+        requestMs = REQUEST_MS_MAX;
+        continue;
+      }
+      if (isRefusal(error) && (await leader?.isAwaited()) === false) throw error;
+      // A proxy's 502 shows that the address is right, although no node has answered yet.
+      if (leader === undefined || !(isForeign(error) && isOutage(error))) retries.check(error);
+      await pause(Math.min(RETRY_MS, deadline.leftMs), terms.signal);
     }
   }
 }

@@ -34,13 +34,18 @@ export async function once(
   const { ttlMs = TTL_MS, takeOver = false, ...call } = options;
   const key = `once/${name}`;
   if (takeOver) {
+    // If only the mark is missing, this process must not repeat the work.
+    let isDone = false;
     const runUntilDone = async (term: Lock): Promise<boolean> => {
-      if ((await term.kv.entry(key, call)) !== null) return false;
-      await run(term);
+      if ((await term.kv.entry(key, call)) !== null) return isDone;
+      if (!isDone) await run(term);
+      // Work that was told to stop may be incomplete.
+      isDone ||= !term.signal.aborted;
       await term.kv.put(key, { doneAt: new Date().toISOString() }, { ttlMs, ...call });
       return true;
     };
-    return (await lead(requests, key, runUntilDone, { signal: call.signal })) ?? false;
+    const caller = { what: `once ${name}`, isAwaited: async () => true };
+    return (await lead(requests, key, runUntilDone, { signal: call.signal }, caller)) ?? false;
   }
   try {
     const claim = { claimedAt: new Date().toISOString() };

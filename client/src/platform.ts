@@ -43,6 +43,12 @@ export function afterTurn(callback: () => void): void {
   else clock.setImmediate(callback);
 }
 
+/** Tells the app's operator what no caller would learn. */
+export function warn(...parts: readonly unknown[]): void {
+  // biome-ignore lint/suspicious/noConsole: the client has no logger.
+  console.warn(...parts);
+}
+
 /** Shows others who holds a lock: the machine and the process, if the platform knows them. */
 export function processName(): string {
   // Deno would interrupt the program to ask for permission to read the host name.

@@ -27,12 +27,13 @@ export class Semaphore {
     try {
       return await run(place);
     } finally {
-      await place.release();
+      // The caller must learn what `run` has done. If the cluster refuses this, the place expires.
+      await place.release().catch(() => undefined);
     }
   }
 
   /** Throws lock-held if no place is free within `waitMs`. */
   acquire(options?: LockOptions): Promise<Lock> {
-    return acquireLock(this.#requests, this.#name, options, this.#places);
+    return acquireLock(this.#requests, this.#name, options, { places: this.#places });
   }
 }

@@ -1,6 +1,6 @@
 import { aborted } from './abort.js';
 import type { Requests } from './connection.js';
-import { type ErrorReports, frames } from './event-stream.js';
+import { frames, type Mirroring } from './event-stream.js';
 import { checkOptions } from './options.js';
 import { decode, type EncodedValue } from './value.js';
 
@@ -52,7 +52,7 @@ async function* steps<Value>(
   requests: Requests,
   prefix: string,
   { signal }: WatchOptions,
-  reports?: ErrorReports,
+  mirroring?: Mirroring,
 ): AsyncGenerator<readonly Change<Value>[], void> {
   /** The ETags of all keys. */
   const known = new Map<string, string>();
@@ -66,7 +66,8 @@ async function* steps<Value>(
     arrived = new Map();
     return { method: 'GET', path: '/kv', query: { prefix, watch: true, after, read: 'local' }, signal } as const;
   };
-  for await (const frame of frames<Frame>(requests, request, reports)) {
+  const what = `the ${mirroring === undefined ? 'watch' : 'mirror'} of ${prefix || 'all keys'}`;
+  for await (const frame of frames<Frame>(requests, what, request, mirroring)) {
     if (frame.type === 'reset') {
       // After a restore, a different value can have the same ETag.
       if (gid !== requests.gid) for (const key of known.keys()) known.set(key, '');
@@ -112,9 +113,9 @@ export function mirror<Value>(
   checkOptions(options, MIRROR_OPTIONS);
   const defaults = new Map<string, Value>(Object.entries(options.defaults ?? {}));
   const values = new Map(defaults);
-  const reports = reportsOf(`the mirror of ${prefix || 'all keys'}`, options);
+  const mirroring = { onError: options.onError, fromStart: options.defaults !== undefined };
   const follow = async (ready: () => void): Promise<void> => {
-    for await (const changes of steps<Value>(requests, prefix, options, reports)) {
+    for await (const changes of steps<Value>(requests, prefix, options, mirroring)) {
       // Applies all changes synchronously, so that readers never see half a transaction.
       for (const change of changes) {
         if (change.type === 'ready') ready();
@@ -124,17 +125,11 @@ export function mirror<Value>(
       }
     }
   };
-  if (reports.fromStart) {
+  if (mirroring.fromStart) {
     void follow(() => undefined);
     return values;
   }
   return new Promise((resolve, reject) => {
     follow(() => resolve(values)).then(() => reject(aborted(options.signal)), reject);
   });
-}
-
-export function reportsOf(what: string, { onError, defaults }: MirrorOptions): ErrorReports {
-  // biome-ignore lint/suspicious/noConsole: the app keeps using old values, and its operator should know.
-  const warn = (error: unknown) => console.warn(`${what} does not follow the cluster: ${error}`);
-  return { report: onError ?? warn, fromStart: defaults !== undefined };
 }

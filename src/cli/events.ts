@@ -1,26 +1,36 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { eventsIn } from '../../client/src/event-stream.js';
-import { type Client, NotServing } from './client.js';
+import { newHistory } from '../../client/src/errors.js';
+import { framesIn } from '../../client/src/event-stream.js';
+import { Retries } from '../../client/src/retries.js';
+import { type Client, inOptions } from './client.js';
+import { CommandFailed } from './command.js';
 
 const RETRY_MS = 500;
 
 /**
- * Yields the data of Server-Sent Events until the process ends. After the first event, it keeps trying all nodes
- * without a time limit. `pathOf` is called for each connection and returns where to continue.
+ * Yields the data of Server-Sent Events until the process ends. After the first event, it follows the client's rule for
+ * loops. `pathOf` is called for each connection and returns where to continue.
  */
 export async function* follow(client: Client, pathOf: () => string): AsyncGenerator<string, never> {
   let isKnown = false;
-  for (let problem = ''; ; await pause(RETRY_MS)) {
+  const say = (reason: string) => process.stderr.write(`paxmesh: ${inOptions(reason)}; still trying\n`);
+  const retries = new Retries({ hasAnswered: () => isKnown, firstMs: 0, say });
+  for (; ; await pause(RETRY_MS)) {
     try {
-      for await (const event of eventsIn(client.stream(pathOf()))) {
+      for await (const { text } of framesIn(client.stream(pathOf()))) {
         isKnown = true;
-        problem = '';
-        yield event;
+        retries.served();
+        yield text;
       }
-    } catch (error) {
-      if (!isKnown || !(error instanceof NotServing)) throw error;
-      if (error.message !== problem) process.stderr.write(`paxmesh: ${error.message}; still trying\n`);
-      problem = error.message;
+    } catch (failure) {
+      const error = failure instanceof CommandFailed ? failure.cause : failure;
+      if (!isKnown || newHistory(error) !== null) throw failure;
+      retries.failed(error);
+      try {
+        retries.check(error);
+      } catch {
+        throw failure;
+      }
     }
   }
 }

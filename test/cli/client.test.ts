@@ -220,11 +220,12 @@ describe('a client command', () => {
     const answers = [
       [200, commit(1)],
       [502, '<html>Bad Gateway</html>'],
+      [404, '<html>default backend</html>'],
       [200, commit(2)],
     ] as const;
     let asked = 0;
     const proxy = nodeServer(({ url }, response) => {
-      const [code, text] = url === '/v1/node' ? [200, ''] : (answers[asked++] ?? [400, '{}']);
+      const [code, text] = url === '/v1/node' ? [200, ''] : (answers[asked++] ?? [200, 'data: {"type":"gap"}\n\n']);
       response.writeHead(code).end(text);
     }).listen(0, '127.0.0.1');
     await once(proxy, 'listening');

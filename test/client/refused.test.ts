@@ -56,7 +56,7 @@ test('when a token is removed, everything that used it says so, and the process 
     failed.push(isPaxmeshError(error) ? `${what}: ${error.code}` : String(error));
   };
   const { warn } = console;
-  console.warn = (text) => failed.push(text);
+  console.warn = (text) => /^lead alone .* in 1 s/.test(text) && failed.push(text);
   const untilLost = ({ signal }: { readonly signal: AbortSignal }) =>
     new Promise((resolve) => signal.addEventListener('abort', resolve));
   try {
@@ -75,7 +75,7 @@ test('when a token is removed, everything that used it says so, and the process 
   }
   assert.deepEqual(failed.sort(), [
     'follow: unauthenticated',
-    'lead alone has ended: send a token of this cluster as Authorization: Bearer …',
+    'lead alone has failed, and tries again in 1 s: send a token of this cluster as Authorization: Bearer …',
     'lead: unauthenticated',
     'mirror: unauthenticated',
     'watch: unauthenticated',
