@@ -43,6 +43,8 @@ export class LossyDisk implements Disk {
   traits: DiskTraits = FILE_SYSTEM;
   /** Bytes of all files together, at most. */
   capacity = Number.POSITIVE_INFINITY;
+  /** Free space that `space` shows, but that cannot be used, as with a quota. */
+  hiddenBytes = 0;
   /** Lets time pass before data is durable. */
   beforeSync: (() => Promise<void>) | null = null;
   operations = 0;
@@ -60,13 +62,14 @@ export class LossyDisk implements Disk {
   }
 
   async space(): Promise<Space> {
-    return { total: this.capacity, free: this.capacity - this.#usedBytes };
+    return { total: this.capacity + this.hiddenBytes, free: this.capacity + this.hiddenBytes - this.#usedBytes };
   }
 
   /** Returns the disk after a restart of the machine or the process. */
   restarted(loss: Loss): LossyDisk {
     const next = new LossyDisk(this.#random);
     next.capacity = this.capacity;
+    next.hiddenBytes = this.hiddenBytes;
     const inodes = new Map<Inode, Inode>();
     const survivor = (inode: Inode): Inode => {
       const known = inodes.get(inode) ?? this.#survivor(inode, loss);

@@ -6,7 +6,7 @@ import type { LogReader } from './log-reader.js';
 import type { Segment } from './segment.js';
 
 /** The state of the newest segment continues the one before it, which stays in case that the newest one is damaged. */
-const SEGMENTS_KEPT = 2;
+export const SEGMENTS_KEPT = 2;
 const COPY_BYTES = 1024 * 1024;
 
 /** Returns the oldest segment whose records were all trimmed or written again later, or null. */
@@ -26,12 +26,19 @@ export function unneeded(segments: readonly Segment[], state: GroupStates, reade
 export function wasteful(segments: readonly Segment[], state: GroupStates, segmentBytes: number): Segment | null {
   const closed = segments.slice(0, -1);
   let [taken, kept] = [0, 0];
-  for (const { size, positions } of closed) {
-    taken += size;
-    for (const group of positions.groups) kept += positions.bytesFrom(group, state.groups.get(group)?.first ?? 0);
+  for (const segment of closed) {
+    taken += segment.size;
+    kept += keptBytes(segment, state);
   }
   const isWasteful = segments.length > SEGMENTS_KEPT && taken > 2 * kept + 2 * segmentBytes;
   return isWasteful ? (closed[0] ?? null) : null;
+}
+
+/** Returns the size of the records in a segment that are not trimmed. */
+export function keptBytes({ positions }: Segment, state: GroupStates): number {
+  let bytes = 0;
+  for (const group of positions.groups) bytes += positions.bytesFrom(group, state.groups.get(group)?.first ?? 0);
+  return bytes;
 }
 
 /**

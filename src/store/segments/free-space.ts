@@ -30,6 +30,12 @@ export class FreeSpace {
     if (this.#isStale || this.#written > this.#space.total * STALE_SHARE) void this.refresh();
   }
 
+  /** Like `refresh`, but never joins a reading that has begun earlier. */
+  async changed(): Promise<void> {
+    await this.#reading;
+    await this.refresh();
+  }
+
   refresh(): Promise<void> {
     this.#reading ??= this.#ask().finally(() => {
       this.#reading = null;

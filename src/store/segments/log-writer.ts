@@ -3,13 +3,14 @@
 
 import type { StoreId } from '../../core/ids.js';
 import type { GroupWrites } from '../../engine/log-store.js';
+import { SEGMENTS_KEPT } from './compaction.js';
 import { type Disk, type DiskFile, withFile } from './disk.js';
 import { contentOf, type FrameHeader, FrameWriter, type Role } from './frame.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import { Positions } from './positions.js';
 import { note, recordsOf } from './recovery.js';
 import { encodeSegmentHeader, positionsFile, type Segment, seedOf, UNFINISHED } from './segment.js';
-import type { SegmentFiles } from './segment-files.js';
+import type { SegmentFiles, SegmentSizes } from './segment-files.js';
 
 export interface LogStart {
   readonly identity: StoreId;
@@ -26,20 +27,21 @@ export interface LogStart {
 
 /** A segment has this many times the size of the state that it begins with. Otherwise it would hold little else. */
 const STATES_PER_SEGMENT = 4;
+const LARGE_FACTOR = 4;
 
 interface CurrentSegment {
   readonly segment: Segment;
   readonly file: DiskFile;
   readonly seed: number;
-  /** The next segment is begun here. */
-  readonly end: number;
+  /** The next segment is never begun before this position. */
+  readonly endMin: number;
 }
 
 export class LogWriter {
   readonly #disk: Disk;
   readonly #start: LogStart;
   readonly #files: SegmentFiles;
-  readonly #segmentBytes: number;
+  readonly #sizes: SegmentSizes;
   readonly #frame: FrameWriter;
   #number: number;
   #last: Pick<FrameHeader, 'flush' | 'sum'>;
@@ -51,12 +53,12 @@ export class LogWriter {
   #isEnded = false;
   #saving: Promise<void> = Promise.resolve();
 
-  constructor(disk: Disk, start: LogStart, files: SegmentFiles, segmentBytes: number) {
+  constructor(disk: Disk, start: LogStart, files: SegmentFiles, sizes: SegmentSizes) {
     this.#disk = disk;
     this.#start = start;
     this.#files = files;
     this.#frame = new FrameWriter(disk.traits.blockBytes);
-    this.#segmentBytes = segmentBytes;
+    this.#sizes = sizes;
     this.#number = start.nextNumber;
     this.#last = start.before;
   }
@@ -87,12 +89,11 @@ export class LogWriter {
     const positions = new Positions();
     note(positions, header.length, frame);
     const before = this.#current?.segment;
-    const size = this.#disk.traits.refusesWhenFull ? this.#segmentBytes : 0;
+    const size = this.#disk.traits.refusesWhenFull ? this.#sizes.segmentBytes : 0;
     const segment: Segment = { number, positions, size, isIndexed: false };
     segments.push(segment);
     const stateBytes = bytes.length - records.reduce((sum, { content }) => sum + content.length, 0);
-    const end = Math.max(this.#segmentBytes, STATES_PER_SEGMENT * stateBytes);
-    this.#current = { segment, file, seed, end };
+    this.#current = { segment, file, seed, endMin: STATES_PER_SEGMENT * stateBytes };
     this.#ended(frame.header, bytes.length);
     if (before !== undefined) this.saveIndex(before);
   }
@@ -152,11 +153,12 @@ export class LogWriter {
   async #write(role: Role, batch: readonly GroupWrites[] = []): Promise<void> {
     if (this.#isEnded) throw new Error('the store is closed');
     const { state } = this.#start;
-    const { segment, file, seed, end: segmentEnd } = this.#open;
+    const { segment, file, seed, endMin } = this.#open;
+    const segmentEnd = Math.max(this.#sizes.segmentBytes, endMin);
     const frame = this.#frame.finish(seed, this.#last.flush + 1, this.#last.sum, role);
     const replay = (): void => state.replay(frame.entries, (entry) => contentOf(frame, entry));
     const end = this.#position + frame.bytes.length;
-    if (end > segmentEnd || !(await this.#files.reserve(end))) {
+    if (end > segmentEnd || this.#keepsLargeSegment(segmentEnd) || !(await this.#files.reserve(end))) {
       replay();
       return this.begin(recordsOf(frame), batch);
     }
@@ -164,6 +166,12 @@ export class LogWriter {
     replay();
     note(segment.positions, this.#position, frame);
     this.#ended(frame.header, end);
+  }
+
+  /** The last segments are never deleted, so a large one only gives its space back when others follow it. */
+  #keepsLargeSegment(segmentEnd: number): boolean {
+    if (!this.#sizes.isShrunk) return false;
+    return this.#start.segments.slice(-SEGMENTS_KEPT).some(({ size }) => size > LARGE_FACTOR * segmentEnd);
   }
 
   #ended(header: FrameHeader, position: number): void {

@@ -1,8 +1,8 @@
 // Prepares files ahead of the log. Files are filled with zeros before frames are written to them, so that a flush never makes a file
-// grow and a full disk hits the preparation only. Half a segment is always ready: in the current file, then in the next one.
+// grow and a full disk hits the preparation only. Up to half a segment is ready: in the current file, then in the next one.
 import type { Disk, DiskFile } from './disk.js';
 import { segmentFile } from './segment.js';
-import type { SegmentFiles } from './segment-files.js';
+import type { SegmentFiles, SegmentSizes } from './segment-files.js';
 
 const PIECE_BYTES = 1024 * 1024;
 const BETWEEN_PIECES_MS = 5;
@@ -10,8 +10,9 @@ const AFTER_FAILURE_MS = 1000;
 const SPARES_MAX = 2;
 
 interface PreparationOptions {
-  readonly segmentBytes: number;
+  readonly sizes: SegmentSizes;
   readonly pause: (ms: number) => Promise<void>;
+  readonly failed: (error: unknown) => void;
 }
 
 interface PreparedFile {
@@ -42,7 +43,7 @@ export class Preparation implements SegmentFiles {
   constructor(disk: Disk, options: PreparationOptions, files: readonly string[]) {
     this.#disk = disk;
     this.#options = options;
-    this.#zeros = Buffer.alloc(Math.min(PIECE_BYTES, options.segmentBytes / 8));
+    this.#zeros = Buffer.alloc(Math.min(PIECE_BYTES, options.sizes.segmentBytes / 8));
     this.#spares = files.filter((file) => spareNumber(file) !== null);
     this.#spareNumber = Math.max(0, ...files.map((file) => spareNumber(file) ?? 0));
   }
@@ -52,6 +53,7 @@ export class Preparation implements SegmentFiles {
   }
 
   async begin(number: number, bytes: number): Promise<DiskFile> {
+    if (this.#options.sizes.isShrunk) await this.#removeLarge();
     const prepared = await this.#openNext();
     await this.#disk.rename(prepared.path, segmentFile(number));
     prepared.path = segmentFile(number);
@@ -99,9 +101,25 @@ export class Preparation implements SegmentFiles {
     this.#next = null;
   }
 
+  /** Deletes the files that were prepared for larger segments. */
+  async #removeLarge(): Promise<void> {
+    const spares = this.#spares.splice(0);
+    await Promise.allSettled([this.#opening, this.#growing]);
+    const next = this.#next;
+    if (next !== null && next.ready > this.#largest) {
+      this.#next = null;
+      await next.file.close();
+      await this.#disk.remove(next.path);
+    }
+    for (const spare of spares) {
+      if ((await this.#disk.size(spare)) > this.#largest) await this.#disk.remove(spare);
+      else this.#spares.push(spare);
+    }
+  }
+
   /** A segment with a very large value has more than its share. */
   get #largest(): number {
-    return this.#options.segmentBytes + this.#zeros.length;
+    return this.#options.sizes.segmentBytes + this.#zeros.length;
   }
 
   get #ahead(): number {
@@ -109,12 +127,12 @@ export class Preparation implements SegmentFiles {
   }
 
   get #goal(): number {
-    return this.#options.segmentBytes / 2;
+    return this.#options.sizes.aheadBytes;
   }
 
   async #prepare(): Promise<void> {
     while (!this.#isStopped && this.#ahead < this.#goal) {
-      const isCurrentDone = this.#isCurrentStuck || (this.#current?.ready ?? 0) >= this.#options.segmentBytes;
+      const isCurrentDone = this.#isCurrentStuck || (this.#current?.ready ?? 0) >= this.#options.sizes.segmentBytes;
       await this.#extend(isCurrentDone ? null : this.#current);
       await this.#options.pause(this.#failure === null ? BETWEEN_PIECES_MS : AFTER_FAILURE_MS);
     }
@@ -124,11 +142,12 @@ export class Preparation implements SegmentFiles {
   async #extend(file: PreparedFile | null): Promise<boolean> {
     try {
       const target = file ?? (await this.#openNext());
-      if (file !== null || target.ready < this.#options.segmentBytes) await this.#grow(target);
+      if (file !== null || target.ready < this.#options.sizes.segmentBytes) await this.#grow(target);
       this.#failure = null;
       return true;
     } catch (error) {
       this.#failure = error as Error;
+      this.#options.failed(error);
       if (file !== null && file === this.#current) this.#isCurrentStuck = true;
       return false;
     }
@@ -144,8 +163,9 @@ export class Preparation implements SegmentFiles {
 
   async #writeZeros(target: PreparedFile): Promise<void> {
     if (this.#isStopped) throw new Error('the store is closed');
-    await target.file.write(this.#zeros, target.ready);
-    target.ready += this.#zeros.length;
+    const zeros = this.#zeros.subarray(0, this.#options.sizes.segmentBytes / 8);
+    await target.file.write(zeros, target.ready);
+    target.ready += zeros.length;
   }
 
   #openNext(): Promise<PreparedFile> {
