@@ -18,8 +18,16 @@ test('a node whose disk hangs leaves the cluster to the others, and returns when
   await cluster.run(2000);
   const release = cluster.hangDisk(hung);
   await cluster.result(cluster.group(hung).proposals.submit(value(1)));
-  await cluster.run(60_000);
-  await cluster.until('the node reports it', () => store()?.ok === false);
+  await cluster.run(6000);
+  assert.deepEqual(
+    [store()?.ok, store()?.detail],
+    [false, 'the disk has not finished a write for more than 4 seconds'],
+  );
+  for (let sent = 0; sent < 20; sent++) {
+    await cluster.result(cluster.group(hung).proposals.submit(value(1)));
+    await cluster.run(1000);
+  }
+  await cluster.run(40_000);
   assert.match(store()?.detail ?? '', /^the disk has not finished a write for 60 seconds$/);
   for (const id of others) await cluster.result(cluster.group(id).proposals.submit(value(1)));
   release();
