@@ -6,7 +6,7 @@ import { membersAt } from './admin-requests.js';
 import { Cluster } from './cluster.js';
 import { keeper } from './keeper.js';
 import { post } from './load.js';
-import { eventually } from './node-process.js';
+import { eventually, pause } from './node-process.js';
 
 const { after, test } = inWorld();
 const keep = keeper(after);
@@ -47,4 +47,25 @@ test("nodes that restart with each other's addresses find each other, and the lo
     return members.every(({ id, url }) => cluster.node(id).url === url);
   });
   for (const url of cluster.urls) assert.equal((await post(url, '"after"', null)).type, 'acknowledged');
+});
+
+test('a new server with an empty store takes the place of a dead one with its name', async () => {
+  const cluster = keep(await Cluster.start());
+  const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')];
+  assert.equal((await post(c.url, '"before"', null)).type, 'acknowledged');
+  await c.kill();
+  const next = await cluster.join('c', { PAXMESH_STORE: `embedded:${cluster.directory}/new` });
+  await next.untilReady();
+  await b.kill();
+  assert.equal((await post(a.url, '"after"', null)).type, 'acknowledged');
+  assert.equal((await membersAt(a)).find(({ id }) => id === 'c')?.url, next.url);
+});
+
+test('a new server never takes the name of a running one', async () => {
+  const cluster = keep(await Cluster.start());
+  const { url } = cluster.node('c');
+  const next = await cluster.join('c', { PAXMESH_STORE: `embedded:${cluster.directory}/new` });
+  await pause(40_000);
+  assert.ok(next.isRunning);
+  assert.equal((await membersAt(cluster.node('a'))).find(({ id }) => id === 'c')?.url, url);
 });

@@ -58,7 +58,7 @@ describe('the mesh and misbehaving peers', () => {
       [{ id: 'x', secret: null }, /secrets differ/],
       [{ id: 'x', secret: 'guessed' }, /secrets differ/],
       [{ id: 'x', secret: SECRET, gid: () => 'gid-2' }, /group main belongs to another cluster/],
-      [{ id: 'm', secret: SECRET }, /is the id of this node/],
+      [{ id: 'm', secret: SECRET }, /both nodes have the id/],
       [{ id: '../x', secret: SECRET }, /not a node id/],
     ] as const;
     for (const [self, reason] of cases) {

@@ -257,7 +257,9 @@ describe('the mesh', () => {
   test('another node at the address of a peer is noticed', async () => {
     const [a, x] = [await start('a'), await start('x')];
     a.transport.setPeers([{ id: 'b', url: x.address.url }]);
-    await until('it says so', () => a.notes.some(({ facts }) => String(facts['reason']).includes('this is node x')));
+    await until('it says so', () =>
+      a.notes.some(({ facts }) => String(facts['reason']).includes('x answers at the address of')),
+    );
     assert.deepEqual([...a.heard.events, ...x.heard.events], []);
   });
 
