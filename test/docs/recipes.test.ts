@@ -144,6 +144,21 @@ describe('the recipes', { concurrency: true }, () => {
     await archive.shutDown();
   });
 
+  test('the archive fails if entries were deleted while it did not run', async (t) => {
+    const server = createServer(({ url = '' }, response) => {
+      const gap = `data: ${JSON.stringify({ type: 'gap', requested: 7, firstKept: 9 })}\n\n`;
+      response.end(url.includes('from=7') ? gap : '{"gid":"g"}');
+    });
+    t.after(() => server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const cwd = join(project, 'gap');
+    await mkdir(join(cwd, 'archive/g'), { recursive: true });
+    await writeFile(join(cwd, 'archive/g/position'), '7');
+    const env = cleanEnvironment({ PAXMESH_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+    const run = promisify(execFile)(process.execPath, [join(ROOT, 'dist/docs/recipes/audit-archive.js')], { cwd, env });
+    await assert.rejects(run, { code: 1, stderr: /^entries may be missing: .* from instance 7 up to 9\n[^\n]+\n$/ });
+  });
+
   test('the rows of an outbox are published once and in order, also when the publisher dies', async () => {
     const published: string[] = [];
     const watch = async () => {
