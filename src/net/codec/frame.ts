@@ -1,14 +1,14 @@
 // A frame: what one WebSocket message of an open link carries. Many (group, message) pairs, one sequence number.
 //
-//   version u8 | sequence u53 | count u32 | (group, message) × count | crc32 | mac, 16 bytes, when the link has a key
+//   version u8 | sequence u53 | count u32 | (group, message) × count | mac, or crc32 if the link has no key
 //
-// The CRC covers every byte before it, the MAC every byte before it: the sequence, and thereby the frame's place, is
-// inside both. A frame is decoded whole or not at all, except that messages of unknown types are skipped; whatever is
-// wrong with it is a MalformedBytes.
-import { createHmac, type KeyObject, timingSafeEqual } from 'node:crypto';
+// Either covers every byte before it, including the sequence. A frame is decoded whole or throws MalformedBytes, except
+// that messages of unknown types are skipped.
+import type { KeyObject } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { GroupId } from '../../core/ids.js';
 import { ByteReader, ByteWriter, MalformedBytes } from '../../state/format/bytes.js';
+import { MAC_BYTES, Mac } from './mac.js';
 import { type MeshMessage, NAME_BYTES_MAX, readMessage, writeMessage } from './messages.js';
 
 const FRAME_VERSION = 1;
@@ -16,8 +16,6 @@ const FRAME_VERSION = 1;
 const COUNT_AT = 9;
 const HEAD_BYTES = 13;
 const CRC_BYTES = 4;
-const MAC_BYTES = 16;
-const TAIL_BYTES = CRC_BYTES + MAC_BYTES;
 
 export interface FrameEntry {
   readonly group: GroupId;
@@ -26,13 +24,13 @@ export interface FrameEntry {
 
 /** Makes the frames of one direction of one link, in sequence. */
 export class FrameEncoder {
-  readonly #key: KeyObject | null;
+  readonly #mac: Mac | null;
   readonly #writer = new ByteWriter();
   #sequence = 0;
   #count = 0;
 
   constructor(key: KeyObject | null) {
-    this.#key = key;
+    this.#mac = key && new Mac(key);
   }
 
   /** Messages in the frame that is being made. */
@@ -42,7 +40,7 @@ export class FrameEncoder {
 
   /** Upper bound for the size of the frame if it is finished now. */
   get length(): number {
-    return this.#count === 0 ? 0 : this.#writer.length + TAIL_BYTES;
+    return this.#count === 0 ? 0 : this.#writer.length + MAC_BYTES;
   }
 
   /** Adds the pair, or adds nothing and returns false when the frame would take more than `bytesMax`. */
@@ -52,7 +50,7 @@ export class FrameEncoder {
     const mark = writer.length;
     writer.string(group);
     writeMessage(writer, message);
-    if (writer.length + TAIL_BYTES > bytesMax) {
+    if (writer.length + MAC_BYTES > bytesMax) {
       writer.truncate(mark);
       return false;
     }
@@ -65,8 +63,8 @@ export class FrameEncoder {
     const writer = this.#writer;
     if (this.#count === 0) this.#begin();
     writer.patch32(COUNT_AT, this.#count);
-    writer.u32(crc32(writer.view()));
-    if (this.#key !== null) writer.raw(macOf(this.#key, writer.view()));
+    if (this.#mac === null) writer.u32(crc32(writer.view()));
+    else writer.latin1(this.#mac.of(writer.view()));
     this.#count = 0;
     this.#sequence++;
     return writer.take();
@@ -82,23 +80,21 @@ export class FrameEncoder {
 
 /** Reads the frames of one direction of one link; each must be the next in sequence. */
 export class FrameDecoder {
-  readonly #key: KeyObject | null;
+  readonly #mac: Mac | null;
   #sequence = 0;
 
   constructor(key: KeyObject | null) {
-    this.#key = key;
+    this.#mac = key && new Mac(key);
   }
 
   decode(frame: Buffer): FrameEntry[] {
     if (frame[0] !== FRAME_VERSION) throw new MalformedBytes(`frame version ${frame[0] ?? 'missing'}`);
-    const macBytes = this.#key === null ? 0 : MAC_BYTES;
-    const macAt = frame.length - macBytes;
-    const end = macAt - CRC_BYTES;
+    const end = frame.length - (this.#mac === null ? CRC_BYTES : MAC_BYTES);
     if (end < HEAD_BYTES) throw new MalformedBytes('cut short');
-    if (this.#key !== null && !timingSafeEqual(macOf(this.#key, frame.subarray(0, macAt)), frame.subarray(macAt))) {
-      throw new MalformedBytes('not from the peer of the handshake');
-    }
-    if (crc32(frame.subarray(0, end)) !== frame.readUInt32BE(end)) throw new MalformedBytes('checksum does not match');
+    if (this.#mac === null) {
+      if (crc32(frame.subarray(0, end)) !== frame.readUInt32BE(end))
+        throw new MalformedBytes('checksum does not match');
+    } else if (!this.#mac.ends(frame)) throw new MalformedBytes('not from the peer of the handshake');
 
     const reader = new ByteReader(frame, 1, end);
     const sequence = reader.u53();
@@ -113,8 +109,4 @@ export class FrameDecoder {
     this.#sequence++;
     return entries;
   }
-}
-
-function macOf(key: KeyObject, bytes: Uint8Array): Buffer {
-  return createHmac('sha256', key).update(bytes).digest().subarray(0, MAC_BYTES);
 }
