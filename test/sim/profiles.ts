@@ -368,6 +368,32 @@ const DRAWS = {
     crashEveryMs: random.between(1500, 4000),
     wrongStateAtMs: random.between(500, 1500),
   }),
+  // Groups leave nodes and return to them, on request and because nodes stop, stay away, or lose their disks.
+  'moving-groups': (swarm, random) => ({
+    ...withStandbys(swarm, random),
+    ...(random.below(2) === 0 ? quiet(swarm) : {}),
+    nodes: 3,
+    spares: 1 + random.below(3),
+    joins: true,
+    groups: 2 + random.below(2),
+    goneMs: random.between(100, 600),
+    durationMs: random.between(5000, 9000),
+    heals: random.next() < 0.7,
+    leaseMs: 1000,
+    clients: 2,
+    thinkMs: random.between(30, 120),
+    stateClients: random.below(2),
+    stateThinkMs: 60,
+    keepInstances: random.below(2) === 0 ? 0 : 10 + random.below(30),
+    movesEveryMs: random.between(300, 1200),
+    crashEveryMs: random.between(800, 4000),
+    wipeEveryMs: random.below(2) === 0 ? random.between(300, 1500) : 0,
+    drainEveryMs: random.below(3) === 0 ? random.between(800, 2000) : 0,
+    drainMs: 2000,
+    powerCutEveryMs: random.below(4) === 0 ? 4000 : 0,
+    // Messages of a wiped node must not arrive after it has returned with a new store.
+    echoes: false,
+  }),
 } satisfies Record<string, Draw>;
 
 export type Profile = keyof typeof DRAWS;
