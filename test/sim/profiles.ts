@@ -394,6 +394,29 @@ const DRAWS = {
     // Messages of a wiped node must not arrive after it has returned with a new store.
     echoes: false,
   }),
+  // Masters extend their leases outside the log, while links fail, clocks drift, and members and processes change.
+  'idle-groups': (swarm, random) => ({
+    ...quiet(swarm),
+    nodes: 3,
+    spares: random.below(2),
+    joins: true,
+    groups: 3,
+    durationMs: 15_000,
+    leaseMs: 1000,
+    clients: 1,
+    thinkMs: 2000,
+    subscribers: 0,
+    drift: 0.05,
+    driftEveryMs: 1500,
+    delayMs: random.next() < 0.3 ? random.between(5, 20) : swarm.delayMs,
+    isolateEveryMs: random.between(3000, 8000),
+    oneWayEveryMs: random.between(1500, 5000),
+    pauseEveryMs: random.between(3000, 8000),
+    crashEveryMs: random.between(3000, 8000),
+    doubleEveryMs: random.below(3) === 0 ? 4000 : 0,
+    masterEveryMs: random.below(3) === 0 ? 2000 : 0,
+    movesEveryMs: random.below(3) === 0 ? 4000 : 0,
+  }),
 } satisfies Record<string, Draw>;
 
 export type Profile = keyof typeof DRAWS;
