@@ -15,7 +15,7 @@ class Plan {
     for (let index = 0; index < groups; index++) {
       const group = { id: `g${index}`, places: [], voters: 3, movesFrom: [], machines: [] } as unknown as PlacedGroup;
       const places = withVoters([], planner.fill([], 3, planner.candidates([])));
-      planner.moved(group, places);
+      planner.moved(group.places, places);
       this.groups.push({ ...group, places });
     }
   }
@@ -42,7 +42,7 @@ class Plan {
     for (const group of this.groups) {
       const places = planner.repaired(group);
       if (places === null) continue;
-      planner.moved(group, places);
+      planner.moved(group.places, places);
       this.#move(group, places);
       moves += 1;
     }

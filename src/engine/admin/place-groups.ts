@@ -19,11 +19,11 @@ const BALANCE_MS = 10_000;
 
 /** Returns what this node knows about the servers now. Must be called with the parts of `main`. */
 export function serversOf({
-  capabilities,
   clock,
+  reports,
   settings: { goneMs = GONE_MS },
   tracker,
-}: Pick<GroupParts, 'capabilities' | 'clock' | 'settings' | 'tracker'>): Servers {
+}: Pick<GroupParts, 'clock' | 'reports' | 'settings' | 'tracker'>): Servers {
   const main = tracker.current;
   const presenceOf = (id: NodeId): Presence => {
     if (tracker.isLive(id)) return tracker.isStopping(id) ? 'stopping' : 'up';
@@ -34,15 +34,13 @@ export function serversOf({
   };
   const presences = new Map(main.members.map(({ id }) => [id, presenceOf(id)]));
   // An app can have machines that only other groups get. The master of such a group checks them.
-  const isInMain = (name: string) => main.members.some(({ id }) => capabilities.machinesOf(id)?.has(name));
+  const isInMain = (name: string) => main.members.some(({ id }) => (reports.versionOn(id, name) ?? 0) > 0);
   return {
     main,
     presenceOf: (id) => presences.get(id) ?? 'lost',
     isLive: (id) => tracker.isLive(id),
-    lackOf: (id, machines) => {
-      const has = capabilities.machinesOf(id);
-      return machines.find(({ name, version }) => (has?.get(name) ?? 0) < version && isInMain(name)) ?? null;
-    },
+    lackOf: (id, machines) =>
+      machines.find(({ name, version }) => (reports.versionOn(id, name) ?? 0) < version && isInMain(name)) ?? null,
   };
 }
 
@@ -97,7 +95,7 @@ export function placeGroups(
     for (const group of new Set([...urgent, ...groups])) {
       const places = shares < MOVES_MAX ? planner.repaired(group) : null;
       if (places === null) continue;
-      planner.moved(group, places);
+      planner.moved(group.places, places);
       shares += place(group, places, now);
     }
     const isChanging = members.some(({ id }) => !['up', 'lost'].includes(servers.presenceOf(id)));

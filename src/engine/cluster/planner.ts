@@ -3,8 +3,14 @@
 import type { NodeId } from '../../core/ids.js';
 import { type Member, type Membership, memberOf } from '../../core/membership.js';
 import { requestedRole } from '../../core/membership-change.js';
-import type { MachineVersion } from '../../state/format/command.js';
-import { type AddedGroup, idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/system/groups.js';
+import {
+  type AddedGroup,
+  idsOf,
+  isPlaced,
+  type MachineVersion,
+  type Place,
+  type PlacedGroup,
+} from '../../state/system/groups.js';
 
 /**
  * `stopping`: told to stop, and probably restarts. `stopped`: told to stop, and has not returned in half a minute. `lost`: away for ten
@@ -39,8 +45,8 @@ export class Planner {
   }
 
   /** Takes a change into account that the list does not have yet. */
-  moved(group: PlacedGroup, places: readonly Place[]): void {
-    this.#count(group.places, -1);
+  moved(before: readonly Place[], places: readonly Place[]): void {
+    this.#count(before, -1);
     this.#count(places, 1);
   }
 
