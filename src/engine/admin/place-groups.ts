@@ -1,7 +1,6 @@
 // The master of `main` gives away the places of servers that won't come back, and evens out the load. A move copies the state of a
 // group, so only a few run at a time.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
-import { memberOf } from '../../core/membership.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/system/groups.js';
@@ -106,7 +105,7 @@ export function placeGroups(
     else if (now - seen.since >= STANDS_BY_FOR * lostMs) {
       const copied = groups.filter(({ places }) => idsOf(places, 'standby').length > 0);
       for (const group of copied.slice(0, MOVES_MAX / HANDOVER_SHARE)) {
-        const places = group.places.filter(({ id, role }) => role !== 'standby' && memberOf(servers.main, id));
+        const places = group.places.filter(({ role }) => role !== 'standby');
         place(group, places, now);
       }
     }

@@ -115,7 +115,10 @@ export class Planner {
     const members = voters.filter((id) => memberOf(main, id) !== undefined);
     for (const id of [...members.filter(isLive), ...members]) if (next.size < count) next.add(id);
     if (next.size === 0) return null;
-    const rest = places.filter(({ id, role }) => role !== 'voter' && !next.has(id) && presenceOf(id) !== 'lost');
+    // An observer was asked for, so it stays for as long as it's a member.
+    const stays = ({ id, role }: Place) =>
+      role === 'standby' ? presenceOf(id) !== 'lost' : memberOf(main, id) !== undefined;
+    const rest = places.filter((place) => place.role !== 'voter' && !next.has(place.id) && stays(place));
     const isSame = next.size + rest.length === places.length && voters.length === next.size;
     return isSame && voters.every((id) => next.has(id)) ? null : [...asVoters([...next]), ...rest];
   }
