@@ -5,6 +5,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { NodeApi } from '../src/engine/api.js';
 import { PaxmeshError } from '../src/engine/errors.js';
 import { KEY_COOKIE, KEY_TOKEN, type Token, type TokenRole } from '../src/http/access.js';
+import { passedOn } from '../src/http/passed-on.js';
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -16,6 +17,8 @@ declare module 'fastify' {
     role?: TokenRole | 'open';
     /** Tokens for a single group can use this route, and only see their group. */
     showsOwnGroup?: boolean;
+    /** The route decides which servers carry a group, so a token for that group is not enough. */
+    needsAllGroups?: boolean;
     /** Only tokens from PAXMESH_TOKENS can use this route, so that clients can't lock out the operators. */
     needsConfiguredToken?: boolean;
     /** The handler looks at `refusal`. */
@@ -58,8 +61,10 @@ export function tokenCheck(
   app.decorateRequest('role', tokens.length === 0 ? 'admin' : 'read');
   app.decorateRequest('ownGroup', null);
   app.decorateRequest('refusal', null);
-  if (tokens.length === 0) return () => null;
   return (request) => {
+    const caller = passedOn.get(request.raw.socket)?.caller;
+    if (caller) [request.tokenName, request.role] = [caller.name, caller.role];
+    if (caller || tokens.length === 0) return null;
     const needed = roleOf(request);
     if (needed === 'open') return null;
     try {
@@ -67,8 +72,8 @@ export function tokenCheck(
       // Other nodes propose its commands without looking at the token.
       if (!held.isConfigured && needed !== 'read') app.node.tokens.mustBeCurrent();
       const { group } = request.params as { readonly group?: string };
-      const { showsOwnGroup = false, needsConfiguredToken = false } = request.routeOptions.config;
-      if (held.group !== group && !showsOwnGroup && !request.is404) mustReachAll(held);
+      const { showsOwnGroup = false, needsAllGroups = false, needsConfiguredToken = false } = request.routeOptions.config;
+      if (needsAllGroups || (held.group !== group && !showsOwnGroup && !request.is404)) mustReachAll(held);
       if (needsConfiguredToken && !held.isConfigured) {
         throw new PaxmeshError('forbidden', 'this needs an admin token from PAXMESH_TOKENS');
       }

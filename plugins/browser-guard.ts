@@ -5,6 +5,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../src/engine/errors.js';
+import { passedOn } from '../src/http/passed-on.js';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
@@ -33,6 +34,8 @@ export function browserCheck(
     app.groups.some(({ members }) => members.list().members.some(({ url }) => new URL(url).hostname === name));
 
   return (request) => {
+    // The node that the client has asked has checked it.
+    if (passedOn.has(request.raw.socket)) return null;
     const { origin, host } = request.raw.headers;
     if (host === undefined && request.raw.httpVersion === '1.1' && !request.ws) {
       return new PaxmeshError('invalid-request', 'the Host header is missing');

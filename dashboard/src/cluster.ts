@@ -1,7 +1,7 @@
 // Polls the state of the cluster for all pages, and follows the rounds of the trace.
 import { PaxmeshError } from '@paxmesh/client';
 import { computed, effect, signal } from '@preact/signals';
-import type { ClusterNode, GroupReport, MasterView, MemberView, RoundView } from '#engine/views.js';
+import type { ClusterNode, GroupReport, GroupStatus, MasterView, MemberView, RoundView } from '#engine/views.js';
 import { events, firstGroup, get, group, inGroup } from './server.js';
 
 export type Role = 'read' | 'write' | 'admin';
@@ -10,6 +10,7 @@ export type { ClusterNode, GroupReport, MemberView, RoundView };
 export interface Cluster {
   readonly role: Role;
   readonly nodes: readonly ClusterNode[];
+  readonly unreachableGroups: readonly GroupStatus[];
 }
 
 const POLL_MS = 500;
@@ -31,13 +32,17 @@ export const isAdmin = computed(() => cluster.value?.role === 'admin');
 /** The report of the node that has applied most. */
 export const status = computed(() => statusOf(group.value));
 export const members = computed<readonly MemberView[]>(() => status.value?.members ?? []);
+/** The nodes that carry the selected group. */
+export const carriers = computed(() => {
+  return cluster.value?.nodes.filter((node) => members.value.some(({ id }) => id === node.id)) ?? [];
+});
 export const master = computed(() => masterOf(group.value));
 
-export function statusOf(name: string): GroupReport | null {
+export function statusOf(name: string): GroupStatus | null {
   const reports = cluster.value?.nodes.flatMap(({ groups }) => reportOf(groups, name) ?? []) ?? [];
-  return reports.reduce<GroupReport | null>(
+  return reports.reduce<GroupStatus | null>(
     (best, one) => (best === null || one.applied > best.applied ? one : best),
-    null,
+    cluster.value?.unreachableGroups.find((each) => each.group === name) ?? null,
   );
 }
 
@@ -50,9 +55,17 @@ export function masterOf(name: string): MasterView | null {
 /** All groups that the token may see. It only changes together with them, so that nothing is read anew at each poll. */
 export const groups = signal<readonly string[]>([]);
 effect(() => {
-  const found = new Set(cluster.value?.nodes.flatMap((node) => node.groups.map((report) => report.group)));
+  const { nodes = [], unreachableGroups = [] } = cluster.value ?? {};
+  const names = [...nodes.flatMap((node) => node.groups), ...unreachableGroups].map((each) => each.group);
+  // The order must not change when a group moves, or a node is down.
+  const found = new Set(names.sort((one, other) => Number(other === 'main') - Number(one === 'main') || one.localeCompare(other)));
   if ([...found].join('\n') !== groups.peek().join('\n')) groups.value = [...found];
 });
+
+/** Returns the groups whose contents can be read, so that one without nodes doesn't hide the others. */
+export function reachable(names: readonly string[]): readonly string[] {
+  return names.filter((name) => cluster.peek()?.unreachableGroups.every((each) => each.group !== name));
+}
 
 export function reportOf(reports: readonly GroupReport[], name = group.value): GroupReport | undefined {
   return reports.find((report) => report.group === name);

@@ -17,17 +17,19 @@ const backupRoutes: FastifyPluginAsync = async (app) => {
     id: 'backup',
     summary: 'Back up all groups',
     description:
-      'Contains the state with every write acknowledged before the call, and the values of the machine `log` that this node keeps. An incomplete stream cannot be restored. A node sends one backup at a time.',
+      'Contains the state with every write acknowledged before the call, and the values of the machine `log` that are kept. Each group needs a majority of its nodes. An incomplete stream cannot be restored. A node sends one backup at a time.',
     config: { role: 'admin' },
     answers: { 200: ['The file for `paxmesh restore`', content] },
     problems: [409, 422, 503],
     handler: async (_request, reply) => {
       if (isBusy) throw new PaxmeshError('overloaded', 'another backup is already running on this node');
       isBusy = true;
+      const ended = new AbortController();
       reply.raw.once('close', () => {
+        ended.abort();
         isBusy = false;
       });
-      const stream = Readable.from(await app.node.backup(), { objectMode: false });
+      const stream = Readable.from(await app.node.backup(ended.signal), { objectMode: false });
       stream.once('error', (error) => app.log.error({ err: error }, 'sending a backup failed'));
       return reply.header('content-type', BYTES).header('cache-control', 'no-store').send(stream);
     },

@@ -1,6 +1,5 @@
 // This node, and the whole cluster.
 import type { FastifyPluginAsync } from 'fastify';
-import type { GroupReport } from '../../src/engine/views.js';
 import { operations } from '../../src/http/operations.js';
 
 const nodeRoutes: FastifyPluginAsync = async (app) => {
@@ -25,9 +24,15 @@ const nodeRoutes: FastifyPluginAsync = async (app) => {
     answers: { 200: ['Every node that is a member of a group', 'Cluster'] },
     handler: async ({ role, ownGroup }) => {
       const nodes = await app.node.cluster.nodes();
-      if (ownGroup === null) return { role, nodes };
-      const ofOwn = ({ group }: GroupReport) => group === ownGroup;
-      return { role, nodes: nodes.map((node) => ({ ...node, groups: node.groups.filter(ofOwn) })) };
+      const { carriers } = app.node;
+      const isShown = (group: string) => ownGroup === null || group === ownGroup;
+      const reported = new Set(nodes.flatMap(({ groups }) => groups.map(({ group }) => group)));
+      const silent = carriers.names.filter((name) => isShown(name) && !reported.has(name) && carriers.isElsewhere(name));
+      return {
+        role,
+        nodes: nodes.map((node) => ({ ...node, groups: node.groups.filter(({ group }) => isShown(group)) })),
+        unreachableGroups: silent.map((name) => carriers.outline(name)),
+      };
     },
   });
 };

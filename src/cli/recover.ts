@@ -1,19 +1,33 @@
-// Turns the groups in a node's store into a new cluster of only this node: see recover-group.ts. No other member
-// may be running, so this first checks the store's lock, Redis and the addresses of all members.
+// Turns the groups in the stores of survivors into a new cluster of one node: see recover-group.ts. No other member
+// may be running, so this first checks the stores' locks, Redis and the addresses of all members.
 import { randomBytes } from 'node:crypto';
 import { type GroupWrites, type LogStore, WHOLE_STORE } from '../engine/log-store.js';
-import { type GroupRecovery, NotRecoverable, planRecovery } from '../engine/offline/recover-group.js';
+import { copyGroup, type Gathered, listedGroups, planGathering, type Source } from '../engine/offline/gather-groups.js';
+import { type GroupRecovery, NotRecoverable, planRecovery, type RecoveryOptions } from '../engine/offline/recover-group.js';
 import { httpOrigin } from '../http/http-origin.js';
 import { nodeAt } from '../node/discovery.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
 import { createStore } from '../store/open-store.js';
 import { type Command, CommandFailed, parse, print, UsageError } from './command.js';
-import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
+import { readStoreSettings, STORE_OPTIONS } from './store-settings.js';
+
+const INTERRUPTED = 'paxmesh recover has filled this store only in part; empty it, and run the command again';
 
 interface Wanted {
   readonly node: string;
+  readonly store: string;
   readonly url: string | null;
   readonly isCopy: boolean;
+  /** The only group to recover, or null. */
+  readonly group: string | null;
+  /** The stores of the survivors, if the groups continue in an empty one. */
+  readonly from: readonly string[];
+}
+
+interface Plan {
+  readonly groups: readonly Gathered[];
+  /** The names of groups that the cluster has, and the stores don't. */
+  readonly missing: readonly string[];
 }
 
 export const recover: Command = {
@@ -22,85 +36,140 @@ export const recover: Command = {
 node lost part of its store. Values that this store lacks are gone. Without --yes-lose-data, it only
 prints what it would do.
 
+If groups are on some of the servers only, --from collects them from the stores of all survivors into an
+empty one. With --group, only that group continues alone, and the rest of the cluster keeps running.
+
 With --copy, it turns a copy of a node's store into a cluster of its own, while the original keeps running.`,
   options: {
     ...STORE_OPTIONS,
     'url-advertised': { type: 'string', value: 'URL', help: 'the new http://host:port of the node, if it has moved' },
+    from: { type: 'string', value: 'STORE,STORE', help: 'the stores of the survivors; --store must be empty' },
+    group: { type: 'string', value: 'NAME', help: 'the group that has lost its majority, if main has not' },
     copy: { type: 'boolean', default: false, help: 'the store is a copy; the original cluster is left alone' },
     'yes-lose-data': { type: 'boolean', default: false, help: 'do it' },
     'allow-unsafe-store': { type: 'boolean', default: false, help: 'accept a store that can lose acknowledged writes' },
   },
   examples: [
     'paxmesh recover --node a --store embedded:/var/lib/paxmesh/store',
+    'paxmesh recover --node a --store embedded:new --from embedded:old/a,embedded:old/d',
     'paxmesh recover --copy --node a --store embedded:copy --url-advertised http://10.1.0.1:7001',
   ],
 
   async run(args) {
     const { values } = parse(args, this.options);
-    const settings = readStoreSettings(values, true);
-    const address = values['url-advertised'];
-    const url = address === undefined ? null : httpOrigin(String(address));
-    if (address !== undefined && url === null) throw new UsageError('--url-advertised must be http://host:port');
-    const isCopy = values['copy'] === true;
-    const wanted = { node: settings.node, url, isCopy };
-    const planned = await plan(settings, wanted);
-    if (!isCopy) await checkStopped(planned);
-    const isDone = (isCopy || values['yes-lose-data'] === true) && planned.length > 0;
-    const plans = isDone ? await apply(settings, wanted, values['allow-unsafe-store'] === true) : planned;
-    if (values['json'] === true) print(JSON.stringify({ done: isDone, groups: plans.map(viewOf) }));
+    const wanted = wantedIn(values);
+    const { node, isCopy } = wanted;
+    const planned = await reading(wanted.from.length > 0 ? wanted.from : [wanted.store], node, (sources) => plan(sources, wanted));
+    if (!isCopy) await checkStopped(planned.groups.map(({ recovery }) => recovery));
+    const isDone = (isCopy || values['yes-lose-data'] === true) && planned.groups.length > 0;
+    const { groups, missing } = isDone ? await apply(wanted, values['allow-unsafe-store'] === true) : planned;
+    const plans = groups.map(({ recovery }) => recovery);
+    if (values['json'] === true) print(JSON.stringify({ done: isDone, groups: plans.map(viewOf), missing }));
     else if (plans.length === 0)
       print('nothing to recover: no group of this store has another member, and this node can vote');
-    else for (const each of plans) print(linesOf(each, settings.node, isDone).join('\n  '));
+    else {
+      for (const each of plans) print(linesOf(each, node, isDone).join('\n  '));
+      for (const name of missing) print(`group ${name}: MISSING, because other servers had it; to keep it, use --from with their stores`);
+    }
     if (plans.length > 0 && !isDone) throw new CommandFailed('nothing was changed; add --yes-lose-data to do it');
   },
 };
 
-async function plan({ store, node }: StoreSettings, wanted: Wanted): Promise<readonly GroupRecovery[]> {
-  const reader = await createStore(store, { node, allowUnsafe: true });
+function wantedIn(values: ReturnType<typeof parse>['values']): Wanted {
+  const address = values['url-advertised'];
+  const url = address === undefined ? null : httpOrigin(String(address));
+  if (address !== undefined && url === null) throw new UsageError('--url-advertised must be http://host:port');
+  const isCopy = values['copy'] === true;
+  const group = values['group'] === undefined ? null : String(values['group']);
+  const from = values['from'] === undefined ? [] : String(values['from']).split(',');
+  if (group === MAIN) throw new UsageError('no group can continue without main; remove --group to recover all');
+  if (group !== null && (isCopy || from.length > 0 || url !== null))
+    throw new UsageError('--group cannot be combined with --copy, --from or --url-advertised');
+  return { ...readStoreSettings(values, true), url, isCopy, group, from };
+}
+
+/** Reads stores without changing them. `node`: for Redis, unless the address begins with `ID=`. */
+async function reading<Result>(
+  addresses: readonly string[],
+  node: string,
+  use: (sources: readonly Source[]) => Promise<Result>,
+): Promise<Result> {
+  const stores: LogStore[] = [];
   try {
-    const { identity, inUse } = await reader.inspect();
-    if (inUse) throw new CommandFailed(`the store of ${node} is in use by a running node: stop it first`);
-    return await plansOf(reader, identity, wanted);
+    const sources: Source[] = [];
+    for (const given of addresses) {
+      const [, owner = node, address = given] = /^([\w-]+)=(.+)$/.exec(given) ?? [];
+      const store = await createStore(address, { node: owner, allowUnsafe: true });
+      stores.push(store);
+      const { identity, inUse } = await store.inspect();
+      const name = addresses.length === 1 ? `the store of ${node}` : `store ${stores.length} of --from`;
+      if (inUse) throw new CommandFailed(`${name} is in use by a running node: stop it first`);
+      sources.push({ store, identity });
+    }
+    return await use(sources);
   } finally {
-    await reader.close();
+    for (const store of stores) await store.close();
   }
 }
 
 /** Opens the store as a node does, which stops other processes that use it before anything is written. */
-async function apply(settings: StoreSettings, wanted: Wanted, allowUnsafe: boolean): Promise<readonly GroupRecovery[]> {
-  const store: LogStore = await createStore(settings.store, { node: settings.node, allowUnsafe });
+async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
+  const { node, from } = wanted;
+  const store: LogStore = await createStore(wanted.store, { node, allowUnsafe });
+  const lostVotes = (detail: string | null): GroupWrites => ({ group: WHOLE_STORE, writes: [{ type: 'votes-lost', detail }] });
   try {
     const { identity } = await store.open();
-    const plans = await plansOf(store, identity, wanted);
-    const commit: GroupWrites[] = plans.map(({ group, writes }) => ({ group, writes }));
+    const gather = async (sources: readonly Source[]): Promise<Plan> => {
+      if ((await store.groups()).length > 0) throw new CommandFailed('with --from, --store must name an empty store');
+      const gathered = await plan(sources, wanted, identity);
+      await store.commit([lostVotes(INTERRUPTED)]);
+      for (const group of gathered.groups) await copyGroup(group, store);
+      return gathered;
+    };
+    const done = await (from.length > 0 ? reading(from, node, gather) : plan([{ store, identity }], wanted));
+    const commit = done.groups.map(({ recovery: { group, writes } }): GroupWrites => ({ group, writes }));
     // Groups that are not in this store are lost, so their votes no longer matter.
-    commit.push({ group: WHOLE_STORE, writes: [{ type: 'votes-lost', detail: null }] });
-    await store.commit(commit);
-    return plans;
+    await store.commit(wanted.group === null ? [lostVotes(null), ...commit] : commit);
+    return done;
   } finally {
     await store.close();
   }
 }
 
-async function plansOf(
-  store: LogStore,
-  storeId: string,
-  { node, url, isCopy }: Wanted,
-): Promise<readonly GroupRecovery[]> {
+/** `storeId`: that of the store in which the groups continue, if it's another one. */
+async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): Promise<Plan> {
+  const { node: self, url, isCopy } = wanted;
   const atMs = Date.now();
-  const plans: GroupRecovery[] = [];
-  for (const group of await store.groups()) {
-    const newGid = randomBytes(8).toString('hex');
-    const options = { self: node, storeId, url, isCopy, newGid, atMs };
-    const recovery = await planRecovery(store, group, options).catch((error: Error) => {
-      if (group === MAIN || !(error instanceof NotRecoverable)) throw error;
+  const optionsOf = () => ({ self, storeId, url, isCopy, newGid: randomBytes(8).toString('hex'), atMs });
+  const skipped = ({ message }: Error) => process.stderr.write(`paxmesh: skipped a copy of ${message}\n`);
+  const groups = await (wanted.from.length > 0
+    ? planGathering(sources, optionsOf, skipped)
+    : planInPlace(sources[0] as Source, wanted.group, optionsOf));
+  const main = groups.find(({ recovery }) => recovery.group === MAIN);
+  const listed = main === undefined ? [] : await listedGroups(main.source.store, main.recovery);
+  const kept = new Set(groups.map(({ recovery }) => recovery.group));
+  return { groups, missing: listed.filter(({ id }) => !kept.has(id)).map(({ name }) => name) };
+}
+
+async function planInPlace(source: Source, only: string | null, optionsOf: () => RecoveryOptions): Promise<readonly Gathered[]> {
+  const { store, identity: storeId } = source;
+  const plans: Gathered[] = [];
+  for (const group of new Set([MAIN, ...(await store.groups())])) {
+    if (only !== null && nameOf(group) !== only) continue;
+    const options = { ...optionsOf(), storeId };
+    // If `main` gets a new id, so do all groups, even those that have no other member.
+    const isCopy = options.isCopy === true || plans[0]?.recovery.group === MAIN;
+    const recovery = await planRecovery(store, group, { ...options, isCopy }).catch((error: Error) => {
+      if (group === MAIN || only !== null || !(error instanceof NotRecoverable)) throw error;
       // One damaged group must not prevent the recovery of the others.
       const advice = `or remove the group when this node runs: paxmesh groups remove ${nameOf(group)}`;
       process.stderr.write(`paxmesh: ${error.message}, ${advice}\n`);
       return null;
     });
-    if (recovery !== null) plans.push(recovery);
+    if (recovery !== null) plans.push({ source, recovery });
   }
+  if (only !== null && plans.length === 0)
+    throw new CommandFailed(`this store has no group ${only} with other members; use the store of one of its members`);
   return plans;
 }
 
@@ -131,20 +200,20 @@ function viewOf({ group, before, after, lastChosen, closes, warnings }: GroupRec
 }
 
 function linesOf(
-  { group, before, after, lastChosen, closes, warnings }: GroupRecovery,
+  { group, before, after, source, lastChosen, closes, warnings }: GroupRecovery,
   node: string,
   isDone: boolean,
 ): string[] {
-  const others = before.members.map(({ id }) => id).filter((id) => id !== node);
+  const others = before.members.map(({ id }) => id).filter((id) => id !== source);
   return [
     `group ${nameOf(group)}: ${node} ${isDone ? 'continues' : 'would continue'} alone, as a new cluster`,
     `gid      ${before.gid} ${isDone ? `was replaced by ${after.gid}` : 'would be replaced by a new one'}`,
     `members  ${before.members.map(({ id }) => id).join(', ')}; from instance ${after.version} on ${node} at ${after.members[0]?.url}`,
-    `kept     all instances through ${lastChosen}`,
+    `kept     all instances through ${lastChosen}${source === node ? '' : `, from the store of ${source}`}`,
     ...(closes === null ? [] : [`closed   the vote at instance ${closes}, which might have been acknowledged`]),
     others.length === 0
-      ? `lost     anything that ${node} acknowledged after instance ${closes ?? lastChosen}`
-      : `lost     anything that ${others.join(', ')} acknowledged after instance ${closes ?? lastChosen} without ${node}`,
+      ? `lost     anything that ${source} acknowledged after instance ${closes ?? lastChosen}`
+      : `lost     anything that ${others.join(', ')} acknowledged after instance ${closes ?? lastChosen} without ${source}`,
     ...warnings.map((warning) => `WARNING  ${warning}`),
   ];
 }

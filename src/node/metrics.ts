@@ -59,6 +59,7 @@ export function addNodeMetrics(
       read: () => [...mesh.traffic].map(([peer, counts]) => [{ peer }, count(counts)] as const),
     });
   traffic('sent_bytes', 'Bytes sent to the peer', ({ bytesOut }) => bytesOut);
+  traffic('sent_messages', 'Messages sent to the peer', ({ messagesOut }) => messagesOut);
   traffic('received_bytes', 'Bytes received from the peer', ({ bytesIn }) => bytesIn);
   traffic(
     'dropped_messages',

@@ -15,7 +15,10 @@ export interface Call {
 
 export interface LoadOptions {
   readonly urls: readonly string[];
+  readonly group?: string;
   readonly clients?: number;
+  /** Sends each value to the next node. */
+  readonly rotates?: boolean;
   /** Retries each value with its idempotency key on the next node until it is acknowledged. Otherwise a client never changes its node. */
   readonly retries?: boolean;
   readonly timeoutMs?: number;
@@ -41,11 +44,12 @@ export async function post(
   key: string | null,
   timeoutMs = 20_000,
   answerMs = ANSWER_MS,
+  group = 'main',
 ): Promise<Outcome> {
   const headers: Record<string, string> = { 'content-type': 'application/json' };
   if (key !== null) headers['idempotency-key'] = key;
   try {
-    const answer = await fetch(`${url}/v1/groups/main/proposals?timeoutMs=${timeoutMs}`, {
+    const answer = await fetch(`${url}/v1/groups/${group}/proposals?timeoutMs=${timeoutMs}`, {
       method: 'POST',
       headers,
       body,
@@ -142,7 +146,7 @@ export class Load {
       let tries = 0;
       for (;;) {
         tries++;
-        outcome = await post(urls[at % urls.length] ?? '', value, key, timeoutMs, NEXT_MS);
+        outcome = await post(urls[at % urls.length] ?? '', value, key, timeoutMs, NEXT_MS, this.#options.group);
         if (outcome.type === 'acknowledged') break;
         mayBeApplied ||= outcome.type === 'unknown';
         // A node that shuts down asks its clients to wait.
@@ -151,6 +155,7 @@ export class Load {
         at++;
       }
       if (outcome.type === 'none' && mayBeApplied) outcome = { ...outcome, type: 'unknown' };
+      if (this.#options.rotates === true) at++;
       this.calls.push({ value, outcome, tries });
       await pause(thinkMs);
     }

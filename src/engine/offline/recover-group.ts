@@ -1,7 +1,7 @@
 // Continues a group from the store of one node, after the quorum was permanently lost. The log is kept, and an open vote
 // becomes chosen, because it may have been acknowledged. Values that were acknowledged elsewhere and never reached this
 // store are lost.
-import { compareBallots } from '../../core/ballot.js';
+import { type Ballot, compareBallots, NO_BALLOT } from '../../core/ballot.js';
 import { CHECKSUM_START } from '../../core/checksum.js';
 import type { RecordWrite } from '../../core/effects.js';
 import type { GroupId, InstanceId, NodeId, StoreId } from '../../core/ids.js';
@@ -9,8 +9,8 @@ import { type Membership, memberOf } from '../../core/membership.js';
 import { MEMBERSHIP } from '../../state/format/batch.js';
 import { SnapshotDamaged } from '../../state/format/sections.js';
 import { readFirstRows } from '../../state/snapshot/group-snapshot.js';
-import { nameOf } from '../../state/system/groups.js';
-import { CHECKPOINT_VARIABLE, type Checkpoint, checkpointOf, readBlocks } from '../checkpoints/checkpoint.js';
+import { MAIN, nameOf } from '../../state/system/groups.js';
+import { CHECKPOINT_VARIABLE, type Checkpoint, checkpointOf, isComplete, readBlocks } from '../checkpoints/checkpoint.js';
 import { differenceIn } from '../health/group-health.js';
 import { checksumOf } from '../log/checksum.js';
 import {
@@ -39,6 +39,8 @@ export interface RecoveryOptions {
   readonly url: string | null;
   /** The original may run, so the copy gets a new id in any case. */
   readonly isCopy?: boolean;
+  /** The identity of the store that is read, if the group continues in another one. It may be that of another node. */
+  readonly from?: StoreId;
   readonly newGid: string;
   /** Wall clock. */
   readonly atMs: number;
@@ -48,23 +50,36 @@ export interface GroupRecovery {
   readonly group: GroupId;
   readonly before: Membership;
   readonly after: Membership;
+  /** The member whose log continues. */
+  readonly source: NodeId;
+  /** Where the log follows the checkpoint, or its beginning. */
+  readonly start: LogEnd;
   /** Last instance that this node knew to be chosen. */
   readonly lastChosen: InstanceId;
   /** Instance whose open vote becomes chosen, or null. */
   readonly closes: InstanceId | null;
+  /** The ballot of that vote. */
+  readonly closedBallot: Ballot;
   /** Reasons why acknowledged values may be missing in this store, or the state may be wrong. */
   readonly warnings: readonly string[];
   readonly writes: readonly StoreWrite[];
 }
 
-/** Returns null when the group was never created or was removed, and when this node is its only member and can vote. Throws NotRecoverable, StoreUnusable. */
+/**
+ * Returns null when the group was never created, was removed or has left this store, and when this node is its only member and can
+ * vote. Throws NotRecoverable, StoreUnusable.
+ */
 export async function planRecovery(
   store: LogStore,
   group: GroupId,
   options: RecoveryOptions,
 ): Promise<GroupRecovery | null> {
-  const { self, storeId } = options;
-  if ((await store.variables(group)).has(DELETED)) return null;
+  const { self, storeId, from } = options;
+  const variables = await store.variables(group);
+  if (variables.has(DELETED) || hasLeft(variables)) return null;
+  if (from !== undefined && !isComplete(checkpointOf(variables))) {
+    throw new NotRecoverable(`group ${nameOf(group)}: its state is in the database of a machine, and cannot be copied`);
+  }
   const found = await readEnd(store, group);
   const { stored, lostVote, vote } = found;
   const lastChosen = found.end.next - 1;
@@ -72,13 +87,17 @@ export async function planRecovery(
   const end = closing.reduce(afterRecord, found.end);
   const before = end.membership;
   if (before.gid === null) return null;
-  const member = memberOf(before, self);
+  const member = from === undefined ? memberOf(before, self) : before.members.find(({ store }) => store === from);
+  // A node that was about to get the group, or has lost it, has no vote to add.
+  if (member === undefined && (from !== undefined || group !== MAIN)) return null;
   if (member === undefined)
     throw new NotRecoverable(`group ${nameOf(group)}: ${self} is not a member; use the name that this node had`);
   const isAlone = before.members.length === 1 && member.role === 'voter' && member.store === storeId;
   if (isAlone && lostVote === null && !options.isCopy) return null;
 
-  const founder = { id: self, url: options.url ?? member.url, role: 'voter', store: storeId } as const;
+  const url = options.url ?? memberOf(before, self)?.url;
+  if (url === undefined) throw new NotRecoverable(`${self} was not a member; add its address with --url-advertised`);
+  const founder = { id: self, url, role: 'voter', store: storeId } as const;
   const ballot = { round: highestRound(stored) + 1, node: self };
   const cluster = newClusterAfter(end, { gid: options.newGid, founder, atMs: options.atMs }, ballot);
   const writes = [
@@ -93,8 +112,8 @@ export async function planRecovery(
       ? []
       : [`the state differs from that of ${difference.peers.join(' and ')}; recover one of these instead`]),
     ...(lostVote === null ? [] : [`${lostVote}: an acknowledged instance after ${lastChosen} may be missing`]),
-    ...(member.role === 'voter' ? [] : [`${self} had the role ${member.role}, so acknowledged values may be missing`]),
-    ...(member.store === storeId || member.store === null
+    ...(member.role === 'voter' ? [] : [`${member.id} had the role ${member.role}, so acknowledged values may be missing`]),
+    ...(member.store === (from ?? storeId) || member.store === null
       ? []
       : [`${self} was not readmitted after its store was lost, so acknowledged values may be missing`]),
   ];
@@ -102,15 +121,24 @@ export async function planRecovery(
     group,
     before,
     after: cluster.membership,
+    source: member.id,
+    start: found.start,
     lastChosen,
     closes: vote === null ? null : vote.instance,
+    closedBallot: vote?.ballot ?? NO_BALLOT,
     warnings,
     writes,
   };
 }
 
+/** Whether the state and the log were deleted, because other nodes carry the group. */
+function hasLeft(variables: ReadonlyMap<string, string>): boolean {
+  return variables.get(CHECKPOINT_VARIABLE) === 'null';
+}
+
 interface Found {
   readonly stored: StoredGroup;
+  readonly start: LogEnd;
   readonly end: LogEnd;
   readonly vote: LogRecord | null;
   readonly lostVote: string | null;
@@ -140,7 +168,7 @@ async function readEnd(store: LogStore, group: GroupId): Promise<Found> {
   if (vote !== null && vote.checksum !== checksumOf(end.checksum, open, vote.value)) {
     throw new NotRecoverable(`group ${nameOf(group)}: the vote at instance ${open} does not match the log`);
   }
-  return { stored, end, vote, lostVote };
+  return { stored, start, end, vote, lostVote };
 }
 
 const NO_MEMBERS: Membership = { gid: null, version: -1, members: [] };

@@ -1,8 +1,8 @@
 // All nodes of the cluster, as one of them sees it.
 import type { Static } from 'typebox';
-import type { GroupStatus } from './group.js';
+import { GroupStatus } from './group.js';
 import { Ready, StateSize } from './node.js';
-import { NullableString, Type } from './type.js';
+import { NullableString, ref, Type } from './type.js';
 
 const Checks = Type.Object({ checks: Ready.properties.checks });
 const GroupReport = Type.Unsafe<Static<typeof GroupStatus> & Static<typeof Checks>>({
@@ -32,6 +32,9 @@ export const Cluster = Type.Object(
         groups: Type.Array(GroupReport),
       }),
     ),
+    unreachableGroups: Type.Array(ref(GroupStatus), {
+      description: 'Groups for which no node has answered, with the members that they should have',
+    }),
   },
   { $id: 'Cluster' },
 );

@@ -66,3 +66,11 @@ export function unknownField(name: string, known: readonly string[]): string {
 export function faultOf(error: MalformedJson): string {
   return error instanceof UnknownField ? unknownField(error.field, error.known) : error.message;
 }
+
+/** Old positions are invalid after a restore or a recovery, or if the group was removed and added again. */
+export function otherHistory(name: string, gid: string | null): PaxmeshError {
+  // Requests that wait for the old group must not be applied to the new one.
+  if (gid === null) return new PaxmeshError('catching-up', `this node does not know the gid of group ${name} yet`);
+  const detail = `the history of group ${name} has changed, and its gid is now ${gid}`;
+  return new PaxmeshError('precondition-failed', detail, { facts: { gid } });
+}

@@ -34,10 +34,13 @@ export function checkOf(schema: PropertySchema): Check {
   const unknown = Object.keys(schema).find((keyword) => !CHECKED.has(keyword) && !FOR_THE_DOCUMENT.has(keyword));
   if (unknown !== undefined) throw new Error(`requests are not checked for the schema keyword ${unknown}`);
   if (typeof schema.type !== 'string') {
-    const [type = '', other] = schema.type;
-    if (other !== 'null') throw new Error(`requests are not checked for the schema type ${schema.type}`);
-    const check = checkOf({ ...schema, type });
-    return (name, value) => (value === null ? null : check(name, value));
+    const { type: types } = schema;
+    const checks = new Map(types.map((type) => [type, type === 'null' ? () => null : checkOf({ ...schema, type })]));
+    // A value of another type gets the error of the first one.
+    return (name, value) => {
+      const type = value === null ? 'null' : Array.isArray(value) ? 'array' : '';
+      return (checks.get(type) ?? (checks.get(types[0] ?? '') as Check))(name, value);
+    };
   }
   switch (schema.type) {
     case 'integer':

@@ -1,8 +1,19 @@
-import type { FastifyPluginAsync } from 'fastify';
+import type { FastifyPluginAsync, FastifyRequest } from 'fastify';
+import type { GroupStatus } from '../../../../src/engine/views.js';
 import { operations } from '../../../../src/http/operations.js';
+import { masterFor } from '../../../../src/http/passed-on.js';
+import { GroupPatch } from '../../../../src/http/schemas/group.js';
 import { TimeoutQuery } from '../../../../src/http/schemas/parameters.js';
-import { invalidRequest } from '../../../../src/http/schemas/problem.js';
+import { invalidRequest, otherHistory } from '../../../../src/http/schemas/problem.js';
 import { Type } from '../../../../src/http/schemas/type.js';
+
+/** Throws what `request.group` does, but works for groups that other nodes carry. */
+async function statusOf({ server, params, query }: FastifyRequest): Promise<GroupStatus> {
+  const status = await server.node.carriers.status((params as { readonly group: string }).group);
+  const { gid = status.gid } = query as { readonly gid?: string };
+  if (gid !== status.gid) throw otherHistory(status.group, status.gid);
+  return status;
+}
 
 const groupRoutes: FastifyPluginAsync = async (app) => {
   const on = operations(app, 'Members');
@@ -10,8 +21,27 @@ const groupRoutes: FastifyPluginAsync = async (app) => {
   on('GET ', {
     id: 'getGroup',
     summary: 'Get the status of a group',
-    answers: { 200: ['As this node sees it', 'GroupStatus'] },
-    handler: ({ group }) => group.status(),
+    answers: { 200: ['As this node sees it, or else one that carries the group', 'GroupStatus'] },
+    handler: (request) => {
+      const status = request.group.status();
+      return { ...status, master: masterFor(request, status.master) };
+    },
+  });
+
+  on('PATCH ', {
+    id: 'updateGroup',
+    summary: 'Move a group to other servers',
+    description:
+      'Returns once the new servers vote, or after half of `timeoutMs`. The group keeps working, and each old server votes until a new one has copied it.',
+    body: GroupPatch,
+    answers: { 200: ['It has moved, or is moving', 'GroupStatus'] },
+    problems: [400, 404, 409, 412, 422, 503, 504],
+    config: { staysHere: true, needsAllGroups: true },
+    handler: async (request) => {
+      const { group: name } = await statusOf(request);
+      await app.node.groups.place(name, request.body.members, request.query);
+      return app.node.carriers.untilMoved(name, request.query);
+    },
   });
 
   on('DELETE ', {
@@ -23,12 +53,14 @@ const groupRoutes: FastifyPluginAsync = async (app) => {
       ...TimeoutQuery.properties,
     }),
     answers: { 200: ['As it was', 'GroupStatus'] },
-    handler: async ({ group, query }) => {
-      if (query.confirm !== group.name) {
-        throw invalidRequest(`this deletes all data of the group ${group.name}; add ?confirm=${group.name}`);
+    config: { staysHere: true },
+    handler: async (request) => {
+      const { group: name } = request.params;
+      const status = await statusOf(request);
+      if (request.query.confirm !== name) {
+        throw invalidRequest(`this deletes all data of the group ${name}; add ?confirm=${name}`);
       }
-      const status = group.status();
-      await app.node.groups.remove(group.name, query);
+      await app.node.groups.remove(name, request.query);
       return status;
     },
   });

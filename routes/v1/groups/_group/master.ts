@@ -1,6 +1,7 @@
 // The master of a group and its lease. Every node accepts changes.
 import type { FastifyPluginAsync } from 'fastify';
 import { operations } from '../../../../src/http/operations.js';
+import { masterFor } from '../../../../src/http/passed-on.js';
 import { Lease, Preferred, Transfer } from '../../../../src/http/schemas/master.js';
 
 const masterRoutes: FastifyPluginAsync = async (app) => {
@@ -10,7 +11,7 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     id: 'getMaster',
     summary: 'Get the master',
     answers: { 200: ['As this node knows it. `node` is null while no node is master', 'Master'] },
-    handler: ({ group }) => group.master.view(),
+    handler: (request) => masterFor(request, request.group.master.view()),
   });
 
   on('DELETE /master', {
@@ -18,7 +19,7 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     summary: 'Make the master release its lease',
     description: 'Returns once the lease has been released.',
     answers: { 200: ['Released', 'Master'] },
-    handler: ({ group, query }) => group.master.release(query),
+    handler: async (request) => masterFor(request, await request.group.master.release(request.query)),
   });
 
   on('POST /master/transfer', {
@@ -27,7 +28,7 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     body: Transfer,
     answers: { 200: ['That voter is master', 'Master'] },
     problems: [400, 404, 409, 503, 504],
-    handler: ({ group, body, query }) => group.master.transfer(body.to, query),
+    handler: async (request) => masterFor(request, await request.group.master.transfer(request.body.to, request.query)),
   });
 
   on('GET /master/preferred', {
@@ -57,7 +58,7 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     description: 'Replaces the setting PAXMESH_LEASE_MS of all nodes.',
     body: Lease,
     answers: { 200: ['Set', 'Master'] },
-    handler: ({ group, body, query }) => group.master.setLease(body.leaseMs, query),
+    handler: async (request) => masterFor(request, await request.group.master.setLease(request.body.leaseMs, request.query)),
   });
 };
 

@@ -1,0 +1,85 @@
+// Keeps the groups on this node whose objects its app reads from memory. `main` lists the node as a reader of each, which makes
+// it an observer unless it has a place.
+import type { GroupId, Millis, NodeId } from '../../core/ids.js';
+import { GROUPS } from '../../state/format/batch.js';
+import { jsonDraft } from '../../state/state-machine.js';
+import type { AddedGroup, GroupsCommand } from '../../state/system/groups.js';
+import type { Group } from '../group.js';
+import type { Clock, Timer } from '../ports.js';
+import type { Calls } from './calls.js';
+
+const SERVICE = 'use';
+/** A copy is expensive, so a group stays for this long after its last use, and after a restart. */
+const UNUSED_MS: Millis = 600_000;
+const LOOK_MS: Millis = 10_000;
+/** More uses in this time have no effect. */
+const REPEAT_MS: Millis = 500;
+
+interface Host {
+  readonly self: NodeId;
+  /** The node whose guest this one is. It decides for all processes of the server. */
+  readonly host: NodeId | undefined;
+  readonly clock: Clock;
+  readonly calls: Calls;
+  readonly timeoutMs: Millis;
+  main(): Group;
+}
+
+export class Readers {
+  readonly #host: Host;
+  readonly #startedAt: Millis;
+  readonly #usedAt = new Map<string, Millis>();
+  readonly #proposing = new Set<GroupId>();
+  #timer: Timer | null = null;
+  #closed = false;
+
+  constructor(host: Host) {
+    this.#host = host;
+    this.#startedAt = host.clock.now();
+    host.calls.serve<string>(SERVICE, (name) => this.use(name));
+  }
+
+  /** Must be called again and again while the app needs the group, which also repeats whatever has failed. */
+  use(name: string): void {
+    const { self, host, clock, calls } = this.#host;
+    if (clock.now() - (this.#usedAt.get(name) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
+    const group = this.#groups.find((added) => added.name === name);
+    if (group === undefined) return;
+    this.#usedAt.set(name, clock.now());
+    if (host !== undefined) calls.call(host, SERVICE, name, false).catch(() => undefined);
+    else if (group.readers?.includes(self) !== true) this.#propose(group, true);
+  }
+
+  /** Called when the list in `main` may have changed. */
+  changed(): void {
+    if (!this.#closed) this.#timer ??= this.#host.clock.after(LOOK_MS, () => this.#look());
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+  }
+
+  #look(): void {
+    const { self, clock } = this.#host;
+    const read = this.#groups.filter(({ readers }) => readers?.includes(self));
+    for (const group of read) {
+      if (clock.now() - (this.#usedAt.get(group.name) ?? this.#startedAt) >= UNUSED_MS) this.#propose(group, false);
+    }
+    this.#timer = null;
+    if (read.length > 0) this.changed();
+  }
+
+  #propose({ id }: AddedGroup, reads: boolean): void {
+    const { self: node, main, timeoutMs } = this.#host;
+    if (this.#proposing.has(id)) return;
+    this.#proposing.add(id);
+    const done = () => this.#proposing.delete(id);
+    const command: GroupsCommand = { op: 'read', id, node, reads };
+    main().proposals.submitSystem(GROUPS, jsonDraft(command), timeoutMs).then(done, done);
+  }
+
+  get #groups(): readonly AddedGroup[] {
+    return this.#host.main().parts.replicated.groups.list.added;
+  }
+}

@@ -1,0 +1,27 @@
+// Requests that other nodes have passed on to this one: see plugins/elsewhere.ts.
+import type { FastifyRequest } from 'fastify';
+import { notSelf } from '../engine/cluster/remote-group.js';
+import type { MasterView } from '../engine/views.js';
+import type { TokenRole } from './access.js';
+
+/** What the other node says about a request. It isn't in a header, so no client can forge it. */
+export interface PassedOn {
+  /**
+   * The caller, if only that node might know its token. Null for tokens in `main`, which this node checks again, so that it
+   * ends their feeds when they're removed.
+   */
+  readonly caller: { readonly name: string | undefined; readonly role: TokenRole } | null;
+  /** What that node has applied in `main`. */
+  readonly applied: number;
+  /** How many nodes have passed it on. */
+  readonly hops: number;
+  readonly mayWrite: boolean;
+}
+
+/** By the connection of the request. */
+export const passedOn = new WeakMap<object, PassedOn>();
+
+/** Returns the master as the node sees it that the client has asked. */
+export function masterFor({ raw }: FastifyRequest, master: MasterView): MasterView {
+  return passedOn.has(raw.socket) ? notSelf(master) : master;
+}
