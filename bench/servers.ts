@@ -29,7 +29,11 @@ async function compare(processes: Processes, servers: number, members: number | 
   const { urls, children } = await start(processes, servers);
   for (let count = 1; count <= GROUPS; count++) {
     const body = JSON.stringify({ name: `g${count}`, members });
-    const answer = await fetch(new URL('/v1/groups?timeoutMs=60000', urls[0]), { method: 'POST', headers: JSON_TYPE, body });
+    const answer = await fetch(new URL('/v1/groups?timeoutMs=60000', urls[0]), {
+      method: 'POST',
+      headers: JSON_TYPE,
+      body,
+    });
     if (!answer.ok) throw new Error(await answer.text());
   }
   const ways: Record<string, (group: GroupStatus, place: number) => URL | undefined> = {

@@ -72,7 +72,11 @@ export function tokenCheck(
       // Other nodes propose its commands without looking at the token.
       if (!held.isConfigured && needed !== 'read') app.node.tokens.mustBeCurrent();
       const { group } = request.params as { readonly group?: string };
-      const { showsOwnGroup = false, needsAllGroups = false, needsConfiguredToken = false } = request.routeOptions.config;
+      const {
+        showsOwnGroup = false,
+        needsAllGroups = false,
+        needsConfiguredToken = false,
+      } = request.routeOptions.config;
       if (needsAllGroups || (held.group !== group && !showsOwnGroup && !request.is404)) mustReachAll(held);
       if (needsConfiguredToken && !held.isConfigured) {
         throw new PaxmeshError('forbidden', 'this needs an admin token from PAXMESH_TOKENS');

@@ -58,7 +58,9 @@ effect(() => {
   const { nodes = [], unreachableGroups = [] } = cluster.value ?? {};
   const names = [...nodes.flatMap((node) => node.groups), ...unreachableGroups].map((each) => each.group);
   // The order must not change when a group moves, or a node is down.
-  const found = new Set(names.sort((one, other) => Number(other === 'main') - Number(one === 'main') || one.localeCompare(other)));
+  const found = new Set(
+    names.sort((one, other) => Number(other === 'main') - Number(one === 'main') || one.localeCompare(other)),
+  );
   if ([...found].join('\n') !== groups.peek().join('\n')) groups.value = [...found];
 });
 

@@ -27,7 +27,9 @@ const nodeRoutes: FastifyPluginAsync = async (app) => {
       const { carriers } = app.node;
       const isShown = (group: string) => ownGroup === null || group === ownGroup;
       const reported = new Set(nodes.flatMap(({ groups }) => groups.map(({ group }) => group)));
-      const silent = carriers.names.filter((name) => isShown(name) && !reported.has(name) && carriers.isElsewhere(name));
+      const silent = carriers.names.filter(
+        (name) => isShown(name) && !reported.has(name) && carriers.isElsewhere(name),
+      );
       return {
         role,
         nodes: nodes.map((node) => ({ ...node, groups: node.groups.filter(({ group }) => isShown(group)) })),

@@ -3,7 +3,12 @@
 import { randomBytes } from 'node:crypto';
 import { type GroupWrites, type LogStore, WHOLE_STORE } from '../engine/log-store.js';
 import { copyGroup, type Gathered, listedGroups, planGathering, type Source } from '../engine/offline/gather-groups.js';
-import { type GroupRecovery, NotRecoverable, planRecovery, type RecoveryOptions } from '../engine/offline/recover-group.js';
+import {
+  type GroupRecovery,
+  NotRecoverable,
+  planRecovery,
+  type RecoveryOptions,
+} from '../engine/offline/recover-group.js';
 import { httpOrigin } from '../http/http-origin.js';
 import { nodeAt } from '../node/discovery.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
@@ -59,7 +64,9 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
     const { values } = parse(args, this.options);
     const wanted = wantedIn(values);
     const { node, isCopy } = wanted;
-    const planned = await reading(wanted.from.length > 0 ? wanted.from : [wanted.store], node, (sources) => plan(sources, wanted));
+    const planned = await reading(wanted.from.length > 0 ? wanted.from : [wanted.store], node, (sources) =>
+      plan(sources, wanted),
+    );
     if (!isCopy) await checkStopped(planned.groups.map(({ recovery }) => recovery));
     const isDone = (isCopy || values['yes-lose-data'] === true) && planned.groups.length > 0;
     const { groups, missing } = isDone ? await apply(wanted, values['allow-unsafe-store'] === true) : planned;
@@ -69,7 +76,8 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
       print('nothing to recover: no group of this store has another member, and this node can vote');
     else {
       for (const each of plans) print(linesOf(each, node, isDone).join('\n  '));
-      for (const name of missing) print(`group ${name}: MISSING, because other servers had it; to keep it, use --from with their stores`);
+      for (const name of missing)
+        print(`group ${name}: MISSING, because other servers had it; to keep it, use --from with their stores`);
     }
     if (plans.length > 0 && !isDone) throw new CommandFailed('nothing was changed; add --yes-lose-data to do it');
   },
@@ -116,7 +124,10 @@ async function reading<Result>(
 async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
   const { node, from } = wanted;
   const store: LogStore = await createStore(wanted.store, { node, allowUnsafe });
-  const lostVotes = (detail: string | null): GroupWrites => ({ group: WHOLE_STORE, writes: [{ type: 'votes-lost', detail }] });
+  const lostVotes = (detail: string | null): GroupWrites => ({
+    group: WHOLE_STORE,
+    writes: [{ type: 'votes-lost', detail }],
+  });
   try {
     const { identity } = await store.open();
     const gather = async (sources: readonly Source[]): Promise<Plan> => {
@@ -151,7 +162,11 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
   return { groups, missing: listed.filter(({ id }) => !kept.has(id)).map(({ name }) => name) };
 }
 
-async function planInPlace(source: Source, only: string | null, optionsOf: () => RecoveryOptions): Promise<readonly Gathered[]> {
+async function planInPlace(
+  source: Source,
+  only: string | null,
+  optionsOf: () => RecoveryOptions,
+): Promise<readonly Gathered[]> {
   const { store, identity: storeId } = source;
   const plans: Gathered[] = [];
   for (const group of new Set([MAIN, ...(await store.groups())])) {

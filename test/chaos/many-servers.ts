@@ -1,6 +1,6 @@
 // Runs many groups on many servers while these are killed, join and leave: `npm run chaos:servers`.
 import assert from 'node:assert/strict';
-import { isPaxmeshError, Paxmesh } from '../../client/src/index.js';
+import { Paxmesh, PaxmeshError } from '../../client/src/index.js';
 import { parseCount, parseOptions, print } from '../../scripts/program.js';
 import { Random } from '../../src/core/random.js';
 import type { ClusterNode } from '../../src/engine/views.js';
@@ -116,7 +116,8 @@ async function run(): Promise<void> {
     const members = carriers.map(({ id }) => cluster.node(id));
     await verify({ nodes: members, untilReady: () => cluster.untilReady() }, loads[place] ?? [], [], group);
   }
-  const calls = (outcome: 'acknowledged' | 'none' | 'unknown') => loads.flat().flatMap((load) => load.withOutcome(outcome)).length;
+  const calls = (outcome: 'acknowledged' | 'none' | 'unknown') =>
+    loads.flat().flatMap((load) => load.withOutcome(outcome)).length;
   print(
     `faults: ${[...counts].map((each) => each.join(' ')).join(', ')}; values: ${calls('acknowledged')} acknowledged, ` +
       `${calls('none')} refused, ${calls('unknown')} unknown; ` +
@@ -133,7 +134,7 @@ async function count(group: string): Promise<{ readonly acknowledged: number; re
       await new Paxmesh({ urls: [...urls.slice(first), ...urls.slice(0, first)], group }).kv.add('counter', 1);
       acknowledged++;
     } catch (error) {
-      if (!isPaxmeshError(error)) throw error;
+      if (!(error instanceof PaxmeshError)) throw error;
       if (error.outcome !== 'none') unknown++;
     }
   }

@@ -53,11 +53,13 @@ const idsIn = ({ members }: GroupStatus): string => String(members.map(({ id }) 
 
 async function add(name: string, members: readonly string[] = ['c', 'd', 'e']): Promise<Paxmesh> {
   assert.equal(idsIn(await ask(201, 'POST /groups', { name, members })), String(members));
-  return new Paxmesh({ urls: a.url, group: name, token: OPS, findMembers: false });
+  return new Paxmesh({ urls: a.url, group: name, token: OPS, fetch });
 }
 
 async function feedOf(group: string, token: string): Promise<{ socket: WebSocket; frames: string[] }> {
-  const socket = new WebSocket(`${a.url}/v1/groups/${group}/feed?system=true`, { headers: { authorization: `Bearer ${token}` } });
+  const socket = new WebSocket(`${a.url}/v1/groups/${group}/feed?system=true`, {
+    headers: { authorization: `Bearer ${token}` },
+  });
   const frames: string[] = [];
   socket.on('message', (frame) => frames.push(String(frame)));
   await once(socket, 'message');
@@ -73,7 +75,7 @@ test('a group gets a number of servers, their names, or all, and they can be cha
   await ask(200, 'PATCH /groups/some/members/c', { role: 'voter' });
   assert.equal(idsIn(await ask(200, 'DELETE /groups/some/members/b')), 'c,d,e');
   assert.equal((await ask(404, 'POST /groups/some/members', { id: 'x' })).code, 'member-not-found');
-  await ask(400, 'POST /groups/some/members', { id: 'b', url: 'http://127.0.0.1:1' });
+  await ask(403, 'POST /groups/some/members', { id: 'b', url: 'http://127.0.0.1:1' });
   for (const members of [0, 6, 1.5, '3', [], [3], null]) await ask(400, 'POST /groups', { name: 'no', members });
   await ask(404, 'POST /groups', { name: 'no', members: ['a', 'x'] });
   await ask(400, 'PATCH /groups/main', { members: 3 });
@@ -95,7 +97,8 @@ test('keys, locks, jobs and watches work through a server that does not carry th
   await acme.queue('mail').add({ to: 'ada' });
   const events = (await get('/v1/groups/acme/events?from=now')).body?.getReader() ?? assert.fail();
   await ask(201, 'POST /groups/acme/proposals', { order: 17 });
-  for (let seen = ''; !seen.includes('"order":17'); ) seen += Buffer.from((await events.read()).value ?? assert.fail(seen));
+  for (let seen = ''; !seen.includes('"order":17'); )
+    seen += Buffer.from((await events.read()).value ?? assert.fail(seen));
   await events.cancel();
   assert.equal((await ask(200, 'GET /groups/acme/master')).self, false);
   assert.equal((await ask(200, 'GET /groups/acme')).master.self, false);
@@ -105,17 +108,26 @@ test('keys, locks, jobs and watches work through a server that does not carry th
 test('lists, metrics and backups have the groups of all servers', async () => {
   const names = ['main', 'all', 'some', 'acme'];
   const { groups } = await ask(200, 'GET /groups');
-  assert.deepEqual(groups.map(({ group }) => group), names);
+  assert.deepEqual(
+    groups.map(({ group }) => group),
+    names,
+  );
   assert.ok(groups.every(({ applied, master }) => applied >= 0 && master.node !== null));
   const { nodes } = await ask(200, 'GET /cluster');
-  assert.deepEqual(nodes.flatMap(({ id, groups }) => (groups.some(({ group }) => group === 'acme') ? id : [])), ['c', 'd', 'e']);
+  assert.deepEqual(
+    nodes.flatMap(({ id, groups }) => (groups.some(({ group }) => group === 'acme') ? id : [])),
+    ['c', 'd', 'e'],
+  );
   const metrics = await (await get('/metrics')).text();
   assert.match(metrics, /^paxmesh_group_applied\{group="acme"\} [1-9]/m);
   assert.match(metrics, /^paxmesh_group_carried\{group="acme"\} 0/m);
   assert.match(metrics, /^paxmesh_jobs\{group="acme",queue="mail",state="waiting"\} 1/m);
   assert.doesNotMatch(await (await fetch(`${a.url}/metrics`)).text(), /acme/);
   const backup = Buffer.from(await (await get('/v1/backup')).arrayBuffer());
-  assert.deepEqual((await checkArchive(Readable.from([backup]))).groups.map(({ group }) => group), names);
+  assert.deepEqual(
+    (await checkArchive(Readable.from([backup]))).groups.map(({ group }) => group),
+    names,
+  );
   assert.ok(backup.includes('{"order":17}'));
 });
 
@@ -128,7 +140,10 @@ test('a token of one group works everywhere, cannot change its members, and lose
   await ask(403, 'PATCH /groups/acme/members/c', { role: 'observer' }, token);
   await ask(403, 'DELETE /groups/acme/members/c', undefined, token);
   await ask(401, 'GET /groups/acme', undefined, 'wrong');
-  assert.deepEqual((await ask(200, 'GET /groups', undefined, token)).groups.map(({ group }) => group), ['acme']);
+  assert.deepEqual(
+    (await ask(200, 'GET /groups', undefined, token)).groups.map(({ group }) => group),
+    ['acme'],
+  );
   const { socket } = await feedOf('acme', token);
   const closed = once(socket, 'close');
   await ask(204, 'DELETE /tokens?name=tenant');
@@ -136,7 +151,8 @@ test('a token of one group works everywhere, cannot change its members, and lose
 });
 
 test('the body of a request cannot pass for another request', async () => {
-  const hidden = 'PUT /v1/groups/acme/kv/hidden HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 1\r\n\r\nx';
+  const hidden =
+    'PUT /v1/groups/acme/kv/hidden HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 1\r\n\r\nx';
   const headers = { authorization: `Bearer ${OPS}`, 'transfer-encoding': 'chunked' };
   const [answer] = await once(request(`${a.url}/v1/groups/acme/kv/large`, { headers }).end(hidden), 'response');
   await text(answer);
@@ -170,7 +186,10 @@ test('a write whose carrier dies has an unknown outcome, and a group without ser
   assert.deepEqual([code, outcome], ['no-quorum', 'none']);
   assert.match(detail, /group lost .*d, e/);
   assert.equal(idsIn((await ask(200, 'GET /groups')).groups.at(-1) ?? assert.fail()), 'd,e');
-  assert.deepEqual((await ask(200, 'GET /cluster')).unreachableGroups.map(({ group }) => group), ['lost']);
+  assert.deepEqual(
+    (await ask(200, 'GET /cluster')).unreachableGroups.map(({ group }) => group),
+    ['lost'],
+  );
   await ask(503, 'GET /backup');
   await ask(200, 'DELETE /groups/lost?confirm=lost');
 });

@@ -1,7 +1,8 @@
 // Finds the nodes that answer for groups which this one doesn't carry. It asks them, because `main` only knows where a group
 // should be, and during a move, or after a restore, it's somewhere else.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
-import { type AddedGroup, MAIN, wantedMembers } from '../../state/system/groups.js';
+import { memberOf } from '../../core/membership.js';
+import { type AddedGroup, MAIN } from '../../state/system/groups.js';
 import { PaxmeshError } from '../errors.js';
 import type { Group } from '../group.js';
 import type { WorkBudget } from '../loop/work-budget.js';
@@ -93,7 +94,8 @@ export class Carriers {
   /** Returns the status when the group has the voters that it should have, or after half of the time limit. */
   async untilMoved(name: string, { timeoutMs = this.#host.timeoutMs }: TimeoutOptions): Promise<GroupStatus> {
     const { clock } = this.#host;
-    const voters = (members: readonly MemberView[]) => String(members.flatMap(({ id, role }) => (role === 'voter' ? id : [])).sort());
+    const voters = (members: readonly MemberView[]) =>
+      String(members.flatMap(({ id, role }) => (role === 'voter' ? id : [])).sort());
     for (const until = clock.now() + timeoutMs / 2; ; await sleep(clock, POLL_MS)) {
       const status = await this.status(name);
       const hasMoved = status.gid !== null && voters(status.members) === voters(this.membersOf(name));
@@ -130,7 +132,9 @@ export class Carriers {
 
   #membersOf(group: AddedGroup): readonly MemberView[] {
     const { tracker } = this.#host.main().parts;
-    return wantedMembers(group, tracker.current).members.map(({ id, url, role }) => {
+    return (group.places ?? tracker.current.members).map(({ id, role }) => {
+      // A server that was removed keeps its place until another one has it.
+      const { url = '' } = memberOf(tracker.current, id) ?? {};
       return { id, url, role, replaces: null, live: tracker.isLive(id), lastChosen: null, needsReadmission: false };
     });
   }

@@ -3,7 +3,7 @@
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
-import type { AddedGroup, GroupsCommand } from '../../state/system/groups.js';
+import { type AddedGroup, type GroupsCommand, idsOf, isPlaced } from '../../state/system/groups.js';
 import type { Group } from '../group.js';
 import type { Clock, Timer } from '../ports.js';
 import type { Calls } from './calls.js';
@@ -44,10 +44,11 @@ export class Readers {
     const { self, host, clock, calls } = this.#host;
     if (clock.now() - (this.#usedAt.get(name) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
     const group = this.#groups.find((added) => added.name === name);
-    if (group === undefined) return;
+    if (group === undefined || !isPlaced(group)) return;
     this.#usedAt.set(name, clock.now());
     if (host !== undefined) calls.call(host, SERVICE, name, false).catch(() => undefined);
-    else if (group.readers?.includes(self) !== true) this.#propose(group, true);
+    else if (!group.readers?.includes(self) && !idsOf(group.places, 'observer').includes(self))
+      this.#propose(group, true);
   }
 
   /** Called when the list in `main` may have changed. */

@@ -36,7 +36,10 @@ export class Tunnel extends Duplex {
   }
 
   received({ number, read, bytes, isLast }: TunnelMessage): void {
-    if (number !== this.#receivedMessages++) return this.cut();
+    if (number !== this.#receivedMessages++) {
+      this.cut();
+      return;
+    }
     this.#readThere = read;
     this.#receivedBytes += bytes.length;
     if (bytes.length > 0) this.push(bytes);

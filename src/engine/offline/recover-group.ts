@@ -10,7 +10,13 @@ import { MEMBERSHIP } from '../../state/format/batch.js';
 import { SnapshotDamaged } from '../../state/format/sections.js';
 import { readFirstRows } from '../../state/snapshot/group-snapshot.js';
 import { MAIN, nameOf } from '../../state/system/groups.js';
-import { CHECKPOINT_VARIABLE, type Checkpoint, checkpointOf, isComplete, readBlocks } from '../checkpoints/checkpoint.js';
+import {
+  CHECKPOINT_VARIABLE,
+  type Checkpoint,
+  checkpointOf,
+  isComplete,
+  readBlocks,
+} from '../checkpoints/checkpoint.js';
 import { differenceIn } from '../health/group-health.js';
 import { checksumOf } from '../log/checksum.js';
 import {
@@ -112,7 +118,9 @@ export async function planRecovery(
       ? []
       : [`the state differs from that of ${difference.peers.join(' and ')}; recover one of these instead`]),
     ...(lostVote === null ? [] : [`${lostVote}: an acknowledged instance after ${lastChosen} may be missing`]),
-    ...(member.role === 'voter' ? [] : [`${member.id} had the role ${member.role}, so acknowledged values may be missing`]),
+    ...(member.role === 'voter'
+      ? []
+      : [`${member.id} had the role ${member.role}, so acknowledged values may be missing`]),
     ...(member.store === (from ?? storeId) || member.store === null
       ? []
       : [`${self} was not readmitted after its store was lost, so acknowledged values may be missing`]),

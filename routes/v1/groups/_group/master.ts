@@ -58,7 +58,8 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     description: 'Replaces the setting PAXMESH_LEASE_MS of all nodes.',
     body: Lease,
     answers: { 200: ['Set', 'Master'] },
-    handler: async (request) => masterFor(request, await request.group.master.setLease(request.body.leaseMs, request.query)),
+    handler: async (request) =>
+      masterFor(request, await request.group.master.setLease(request.body.leaseMs, request.query)),
   });
 };
 
