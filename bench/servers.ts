@@ -72,11 +72,10 @@ async function start(processes: Processes, count: number): Promise<{ urls: URL[]
       PAXMESH_NODE: id,
       PAXMESH_LISTEN: url.host,
       PAXMESH_SEEDS: first.urls.map(({ origin }) => origin).join(),
-      PAXMESH_JOIN: 'true',
       PAXMESH_STORE: `embedded:${join(processes.directory, id)}`,
       PAXMESH_LOG_LEVEL: 'warn',
     };
-    children.push(spawnNode(processes, settings, ROOT));
+    children.push(spawnNode(processes, settings, ROOT, ['--join']));
     urls.push(url);
     await until(async () => ((await fetch(new URL('/readyz', url)).catch(() => null))?.ok ? true : null));
   }

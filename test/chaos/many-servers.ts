@@ -21,7 +21,6 @@ violation ends the run with status 1, and the directories are kept.
   --seed N     selects the faults (default 1)
   --minutes N  begins no new fault after this time (default 30)`;
 
-const JOIN = { PAXMESH_JOIN: 'true' };
 /** Between two writes of a client. */
 const THINK_MS = 1000;
 const HEALING_MS = 300_000;
@@ -149,7 +148,7 @@ async function restart(nodes: readonly NodeProcess[], end: (node: NodeProcess) =
 }
 
 async function join(): Promise<string> {
-  const node = await cluster.join(`n${++joined}`, JOIN);
+  const node = await cluster.join(`n${++joined}`, {}, ['--join']);
   await node.untilReady();
   urls.push(node.url);
   return node.id;
@@ -158,8 +157,6 @@ async function join(): Promise<string> {
 async function remove(node: NodeProcess): Promise<void> {
   cluster.nodes.splice(cluster.nodes.indexOf(node), 1);
   urls.splice(urls.indexOf(node.url), 1);
-  // The others must not wait for it at their next start.
-  for (const other of cluster.nodes) other.settings = { ...other.settings, ...JOIN, PAXMESH_SEEDS: urls.join(',') };
   await change('DELETE', `/main/members/${node.id}`, undefined, 'member-not-found');
 }
 

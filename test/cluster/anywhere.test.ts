@@ -23,7 +23,7 @@ let a: NodeProcess;
 before(async () => {
   cluster = keep(await Cluster.start({ env: ENV }));
   a = cluster.node('a');
-  for (const id of ['d', 'e']) await (await cluster.join(id, { ...ENV, PAXMESH_JOIN: 'true' })).untilReady();
+  for (const id of ['d', 'e']) await (await cluster.join(id, ENV, ['--join'])).untilReady();
 });
 
 interface Answer extends GroupStatus {
@@ -91,7 +91,7 @@ test('keys, locks, jobs and watches work through a server that does not carry th
   assert.equal(await acme.kv.get('large'), large);
   assert.deepEqual((await Promise.all([1, 2, 3].map(() => acme.kv.add('n', 1)))).sort(), [1, 2, 3]);
   const lock = await acme.lock('door');
-  const next = acme.lock('door');
+  const next = acme.lock('door', { waitMs: 10_000 });
   await lock.release();
   await (await next).release();
   await acme.queue('mail').add({ to: 'ada' });
