@@ -1,7 +1,7 @@
 // Turns the groups in the stores of survivors into a new cluster of one node: see recover-group.ts. No other member
 // may be running, so this first checks the stores' locks, Redis and the addresses of all members.
 import { randomBytes } from 'node:crypto';
-import { type GroupWrites, type LogStore, WHOLE_STORE } from '../engine/log-store.js';
+import { type GroupWrites, type LogStore, type StoreWrite, WHOLE_STORE } from '../engine/log-store.js';
 import { copyGroup, type Gathered, listedGroups, planGathering, type Source } from '../engine/offline/gather-groups.js';
 import {
   type GroupRecovery,
@@ -9,6 +9,7 @@ import {
   planRecovery,
   type RecoveryOptions,
 } from '../engine/offline/recover-group.js';
+import { founderHas } from '../engine/offline/new-cluster.js';
 import { httpOrigin } from '../http/http-origin.js';
 import { nodeAt } from '../node/discovery.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
@@ -31,6 +32,8 @@ interface Wanted {
 
 interface Plan {
   readonly groups: readonly Gathered[];
+  /** Follows the writes of `main`. */
+  readonly places: readonly StoreWrite[];
   /** The names of groups that the cluster has, and the stores don't. */
   readonly missing: readonly string[];
 }
@@ -138,7 +141,7 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
       return gathered;
     };
     const done = await (from.length > 0 ? reading(from, node, gather) : plan([{ store, identity }], wanted));
-    const commit = done.groups.map(({ recovery: { group, writes } }): GroupWrites => ({ group, writes }));
+    const commit = done.groups.map(({ recovery: { group, writes } }): GroupWrites => ({ group, writes: group === MAIN ? [...writes, ...done.places] : writes }));
     // Groups that are not in this store are lost, so their votes no longer matter.
     await store.commit(wanted.group === null ? [lostVotes(null), ...commit] : commit);
     return done;
@@ -159,7 +162,8 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
   const main = groups.find(({ recovery }) => recovery.group === MAIN);
   const listed = main === undefined ? [] : await listedGroups(main.source.store, main.recovery);
   const kept = new Set(groups.map(({ recovery }) => recovery.group));
-  return { groups, missing: listed.filter(({ id }) => !kept.has(id)).map(({ name }) => name) };
+  const places = founderHas(listed.filter(({ id }) => kept.has(id)), self, main?.recovery.writes ?? []);
+  return { groups, places, missing: listed.filter(({ id }) => !kept.has(id)).map(({ name }) => name) };
 }
 
 async function planInPlace(

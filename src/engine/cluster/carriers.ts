@@ -74,6 +74,15 @@ export class Carriers {
     throw new PaxmeshError('no-quorum', `no node with the group ${name} is reachable (${ids}); start them`);
   }
 
+  /** The same for several groups. Returns their names by node. */
+  async findAll(names: readonly string[]): Promise<ReadonlyMap<NodeId, readonly string[]>> {
+    const byNode = new Map<NodeId, readonly string[]>();
+    for (const [node, name] of await Promise.all(names.map(async (name) => [await this.find(name), name] as const))) {
+      byNode.set(node, [...(byNode.get(node) ?? []), name]);
+    }
+    return byNode;
+  }
+
   /** Called when the carrier could not serve a request. */
   forget(name: string): void {
     const group = this.#byName.get(name);

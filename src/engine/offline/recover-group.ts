@@ -15,6 +15,7 @@ import {
   type Checkpoint,
   checkpointOf,
   isComplete,
+  NO_CHECKPOINT,
   readBlocks,
 } from '../checkpoints/checkpoint.js';
 import { differenceIn } from '../health/group-health.js';
@@ -82,7 +83,7 @@ export async function planRecovery(
 ): Promise<GroupRecovery | null> {
   const { self, storeId, from } = options;
   const variables = await store.variables(group);
-  if (variables.has(DELETED) || hasLeft(variables)) return null;
+  if (variables.has(DELETED) || variables.get(CHECKPOINT_VARIABLE) === NO_CHECKPOINT) return null;
   if (from !== undefined && !isComplete(checkpointOf(variables))) {
     throw new NotRecoverable(`group ${nameOf(group)}: its state is in the database of a machine, and cannot be copied`);
   }
@@ -137,11 +138,6 @@ export async function planRecovery(
     warnings,
     writes,
   };
-}
-
-/** Whether the state and the log were deleted, because other nodes carry the group. */
-function hasLeft(variables: ReadonlyMap<string, string>): boolean {
-  return variables.get(CHECKPOINT_VARIABLE) === 'null';
 }
 
 interface Found {
