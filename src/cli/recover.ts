@@ -3,13 +3,13 @@
 import { randomBytes } from 'node:crypto';
 import { type GroupWrites, type LogStore, type StoreWrite, WHOLE_STORE } from '../engine/log-store.js';
 import { copyGroup, type Gathered, listedGroups, planGathering, type Source } from '../engine/offline/gather-groups.js';
+import { founderHas } from '../engine/offline/new-cluster.js';
 import {
   type GroupRecovery,
   NotRecoverable,
   planRecovery,
   type RecoveryOptions,
 } from '../engine/offline/recover-group.js';
-import { founderHas } from '../engine/offline/new-cluster.js';
 import { httpOrigin } from '../http/http-origin.js';
 import { nodeAt } from '../node/discovery.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
@@ -141,7 +141,12 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
       return gathered;
     };
     const done = await (from.length > 0 ? reading(from, node, gather) : plan([{ store, identity }], wanted));
-    const commit = done.groups.map(({ recovery: { group, writes } }): GroupWrites => ({ group, writes: group === MAIN ? [...writes, ...done.places] : writes }));
+    const commit = done.groups.map(
+      ({ recovery: { group, writes } }): GroupWrites => ({
+        group,
+        writes: group === MAIN ? [...writes, ...done.places] : writes,
+      }),
+    );
     // Groups that are not in this store are lost, so their votes no longer matter.
     await store.commit(wanted.group === null ? [lostVotes(null), ...commit] : commit);
     return done;
@@ -162,7 +167,11 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
   const main = groups.find(({ recovery }) => recovery.group === MAIN);
   const listed = main === undefined ? [] : await listedGroups(main.source.store, main.recovery);
   const kept = new Set(groups.map(({ recovery }) => recovery.group));
-  const places = founderHas(listed.filter(({ id }) => kept.has(id)), self, main?.recovery.writes ?? []);
+  const places = founderHas(
+    listed.filter(({ id }) => kept.has(id)),
+    self,
+    main?.recovery.writes ?? [],
+  );
   return { groups, places, missing: listed.filter(({ id }) => !kept.has(id)).map(({ name }) => name) };
 }
 

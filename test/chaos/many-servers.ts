@@ -9,7 +9,7 @@ import { Load } from '../cluster/load.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
 import { verify } from '../cluster/verify.js';
 
-const USAGE = `usage: npm run chaos:servers -- [--servers N] [--groups N] [--seed N] [--minutes N]
+const USAGE = `usage: npm run chaos:servers -- [--servers N] [--groups N] [--seed N] [--minutes N] [--think-ms N]
 
 Runs servers on this machine, and groups on three of them each. Clients write to every group through all servers, while servers
 are killed, paused, lost for good, stopped and added, and groups are moved. At the end, all members of a group must have the same
@@ -19,18 +19,19 @@ violation ends the run with status 1, and the directories are kept.
   --servers N  default 9
   --groups N   default 30
   --seed N     selects the faults (default 1)
-  --minutes N  begins no new fault after this time (default 30)`;
+  --minutes N  begins no new fault after this time (default 30)
+  --think-ms N time between two writes of each client, of which a group has three (default 1000)`;
 
-/** Between two writes of a client. */
-const THINK_MS = 1000;
 const HEALING_MS = 300_000;
 
 const values = parseOptions(USAGE, {
   servers: { type: 'string', default: '9' },
   groups: { type: 'string', default: '30' },
   seed: { type: 'string', default: '1' },
+  'think-ms': { type: 'string', default: '1000' },
   minutes: { type: 'string', default: '30' },
 });
+const thinkMs = parseCount('think-ms', values['think-ms']);
 const random = new Random(parseCount('seed', values.seed));
 const names = Array.from({ length: parseCount('groups', values.groups) }, (_, place) => `g${place + 1}`);
 const cluster = await Cluster.start();
@@ -90,7 +91,7 @@ async function run(): Promise<void> {
   while (cluster.nodes.length < parseCount('servers', values.servers)) await join();
   for (const name of names) await change('POST', '', { name, members: 3 }, 'group-exists');
   const loads = names.map((group) =>
-    [true, false].map((retries) => new Load({ urls, group, retries, clients: 1, thinkMs: THINK_MS, rotates: true })),
+    [true, false].map((retries) => new Load({ urls, group, retries, clients: 1, thinkMs, rotates: true })),
   );
   const counters = Promise.all(names.map(count));
   const counts = new Map<string, number>();
@@ -127,7 +128,7 @@ async function run(): Promise<void> {
 /** Adds to a key with the client, which repeats each call until it knows the outcome, or its time is over. */
 async function count(group: string): Promise<{ readonly acknowledged: number; readonly unknown: number }> {
   let [acknowledged, unknown] = [0, 0];
-  for (let turn = 0; !isOver; turn++, await pause(THINK_MS)) {
+  for (let turn = 0; !isOver; turn++, await pause(thinkMs)) {
     const first = turn % urls.length;
     try {
       await new Paxmesh({ urls: [...urls.slice(first), ...urls.slice(0, first)], group }).kv.add('counter', 1);
@@ -149,7 +150,7 @@ async function restart(nodes: readonly NodeProcess[], end: (node: NodeProcess) =
 
 async function join(): Promise<string> {
   const node = await cluster.join(`n${++joined}`, {}, ['--join']);
-  await node.untilReady();
+  await eventually(`${node.id} is ready`, () => pause(500).then(() => node.isReady()), HEALING_MS);
   urls.push(node.url);
   return node.id;
 }
@@ -165,9 +166,9 @@ async function change(method: string, path: string, body?: object, done?: string
   let last = '';
   const send = async (): Promise<boolean> => {
     const json = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-    const answer = await fetch(`${anyOf(urls)}/v1/groups${path}`, { method, ...json });
-    last = await answer.text();
-    if (answer.ok || JSON.parse(last).code === done) return true;
+    const answer = await fetch(`${anyOf(urls)}/v1/groups${path}`, { method, ...json }).catch(() => null);
+    last = (await answer?.text()) ?? '{"code":"unreachable"}';
+    if (answer?.ok === true || JSON.parse(last).code === done) return true;
     await pause(500);
     return false;
   };
@@ -182,10 +183,11 @@ async function nodesAt({ url }: NodeProcess): Promise<readonly ClusterNode[]> {
 
 /** Waits until all servers are ready, and each group has three voters that are up, without a command. */
 async function untilWell(): Promise<void> {
-  await cluster.untilReady();
   let ill: readonly string[] = [];
   const isWell = async (): Promise<boolean> => {
-    await pause(1000);
+    await pause(2000);
+    for (const node of cluster.nodes) assert.ok(node.isRunning, `${node.id} has ended: ${node.stderr}`);
+    if (!(await Promise.all(cluster.nodes.map((node) => node.isReady()))).every(Boolean)) return false;
     const reports = (await nodesAt(anyOf(cluster.nodes))).flatMap(({ groups }) => groups);
     ill = ['main', ...names].filter((name) => {
       const own = reports.filter(({ group }) => group === name);

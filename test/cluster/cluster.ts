@@ -93,7 +93,11 @@ export class Cluster {
   }
 
   /** Starts a node that asks the present nodes to join, and waits until it is added. */
-  async join(id: string, env: Readonly<Record<string, string>> = {}, flags: readonly string[] = []): Promise<NodeProcess> {
+  async join(
+    id: string,
+    env: Readonly<Record<string, string>> = {},
+    flags: readonly string[] = [],
+  ): Promise<NodeProcess> {
     const seeds = this.urls.join(',');
     const own = { PAXMESH_SEEDS: seeds, PAXMESH_STORE: `embedded:${join(this.directory, id)}` };
     const node = new NodeProcess(id, await freePort(), this.directory, { ...PATIENT, ...own, ...env }, flags);

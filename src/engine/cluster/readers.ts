@@ -1,9 +1,9 @@
 // Keeps the groups on this node whose objects its app reads from memory. `main` lists the node as a reader of each, which makes
-// it an observer unless it has a place.
+// it an observer whenever it has no other place, so the group stays here without a gap when it moves.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
-import { type AddedGroup, type GroupsCommand, idsOf, isPlaced } from '../../state/system/groups.js';
+import { type AddedGroup, type GroupsCommand, idsOf } from '../../state/system/groups.js';
 import type { Group } from '../group.js';
 import type { Clock, Timer } from '../ports.js';
 import type { Calls } from './calls.js';
@@ -44,10 +44,10 @@ export class Readers {
     const { self, host, clock, calls } = this.#host;
     if (clock.now() - (this.#usedAt.get(name) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
     const group = this.#groups.find((added) => added.name === name);
-    if (group === undefined || !isPlaced(group)) return;
+    if (group === undefined) return;
     this.#usedAt.set(name, clock.now());
     if (host !== undefined) calls.call(host, SERVICE, name, false).catch(() => undefined);
-    else if (!group.readers?.includes(self) && !idsOf(group.places, 'observer').includes(self))
+    else if (!group.readers?.includes(self) && !idsOf(group.places ?? [], 'observer').includes(self))
       this.#propose(group, true);
   }
 

@@ -181,7 +181,11 @@ export class RemoteGroup implements ProgramGroup {
       this.#applied = Math.max(this.#applied, applied);
       return result;
     } catch (error) {
-      if (error instanceof PaxmeshError && error.status >= 503) this.#carriers.forget(name);
+      if (error instanceof PaxmeshError && error.status >= 503) {
+        this.#carriers.forget(name);
+        // After a recovery, the log can be shorter.
+        this.#applied = -1;
+      }
       throw error;
     }
   }
