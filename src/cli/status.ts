@@ -35,7 +35,10 @@ immediately if this node cannot serve anyway.`,
     const nodes = await nodesOf(client);
     print(`node ${node.id} at ${node.url}, paxmesh ${node.version}, ${node.store.kind} store`);
     const well = groups.length > 1 ? groups.filter((each) => isWell(each, nodes)) : [];
-    if (well.length > 0) print(`${well.length} groups are healthy: ${well.map(({ group }) => group).join(', ')}`);
+    if (well.length > 0)
+      print(
+        `${well.length} ${well.length === 1 ? 'group is' : 'groups are'} healthy: ${well.map(({ group }) => group).join(', ')}`,
+      );
     for (const status of groups) {
       const { group, gid, lastChosen, applied, halted, master, members, store } = status;
       if (well.some((other) => other.group === group)) continue;
