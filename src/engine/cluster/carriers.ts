@@ -8,7 +8,7 @@ import type { Group } from '../group.js';
 import type { WorkBudget } from '../loop/work-budget.js';
 import type { Clock } from '../ports.js';
 import { sleep } from '../sleep.js';
-import type { GroupReport, GroupStatus, MemberView, TimeoutOptions } from '../views.js';
+import type { GroupReport, GroupStatus, MasterView, MemberView, TimeoutOptions } from '../views.js';
 import type { ClusterStatus } from './cluster-status.js';
 
 /** After this time, a request still goes to the known carrier, but makes this node look for a better one. */
@@ -97,7 +97,7 @@ export class Carriers {
     const carrier = await this.#search(group);
     if (carrier === null) return this.#outline(group);
     const { checks: _, ...status } = carrier.report;
-    return { ...status, master: { ...status.master, self: false } };
+    return { ...status, master: notSelf(status.master) };
   }
 
   /** Returns the status when the group has the voters that it should have, or after half of the time limit. */
@@ -195,4 +195,9 @@ export class Carriers {
       this.#index = [added, new Map(added.map((group) => [group.name, group]))];
     return this.#index[1];
   }
+}
+
+/** `self` is about the node that was asked, and not the one that has answered in its place. */
+export function notSelf(master: MasterView): MasterView {
+  return { ...master, self: false };
 }

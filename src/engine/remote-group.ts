@@ -1,26 +1,19 @@
 // A group that other nodes carry, as a program in this process uses it. Calls go to a carrier. Whatever must be answered without
 // waiting comes from the carrier's last answer.
-import type { InstanceId, Millis } from '../../core/ids.js';
-import { copyOf } from '../../state/state-machine.js';
-import type { GroupApi } from '../api.js';
-import { PaxmeshError } from '../errors.js';
-import type { Clock } from '../ports.js';
-import { sleep } from '../sleep.js';
-import type { CheckpointView, GroupStatus, MasterView, MembersView, RetentionView } from '../views.js';
-import type { Calls } from './calls.js';
-import type { Carriers } from './carriers.js';
+import type { InstanceId, Millis } from '../core/ids.js';
+import { copyOf } from '../state/state-machine.js';
+import type { GroupApi, ProgramGroup } from './api.js';
+import type { Calls } from './cluster/calls.js';
+import { type Carriers, notSelf } from './cluster/carriers.js';
+import { PaxmeshError } from './errors.js';
+import type { Clock } from './ports.js';
+import { sleep } from './sleep.js';
+import type { CheckpointView, GroupStatus, MasterView, MembersView, RetentionView } from './views.js';
 
 const SERVICE = 'group';
 /** Longest time that a carrier holds back its answer until the group changes. */
 const WAIT_MS_MAX: Millis = 1000;
 const RETRY_MS: Millis = 100;
-
-/** What programs use of a group, wherever it is. */
-export interface ProgramGroup extends Pick<GroupApi, 'members' | 'master' | 'checkpoints' | 'status'> {
-  readonly proposals: Pick<GroupApi['proposals'], 'submit'>;
-  readonly machines: Pick<GroupApi['machines'], 'query'>;
-  readonly log: Pick<GroupApi['log'], 'applied' | 'usedAt' | 'waitUntil'>;
-}
 
 interface Snapshot {
   readonly status: GroupStatus;
@@ -189,9 +182,4 @@ export class RemoteGroup implements ProgramGroup {
       throw error;
     }
   }
-}
-
-/** `self` is about the node that was asked, and not the one that has answered in its place. */
-export function notSelf(master: MasterView): MasterView {
-  return { ...master, self: false };
 }
