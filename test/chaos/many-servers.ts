@@ -3,17 +3,16 @@ import assert from 'node:assert/strict';
 import { Paxmesh, PaxmeshError } from '../../client/src/index.js';
 import { parseCount, parseOptions, print } from '../../scripts/program.js';
 import { Random } from '../../src/core/random.js';
-import type { ClusterNode } from '../../src/engine/views.js';
+import type { GroupStatus, InstanceView } from '../../src/engine/views.js';
 import { Cluster } from '../cluster/cluster.js';
 import { Load } from '../cluster/load.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
-import { verify } from '../cluster/verify.js';
 
 const USAGE = `usage: npm run chaos:servers -- [--servers N] [--groups N] [--seed N] [--minutes N] [--think-ms N]
 
 Runs servers on this machine, and groups on three of them each. Clients write to every group through all servers, while servers
 are killed, paused, lost for good, stopped and added, and groups are moved. At the end, all members of a group must have the same
-log, with each acknowledged value in it once and no refused one, and a counter must have every acknowledged increment. A
+log, each acknowledged key must have been written once and no refused one, and a counter must have every acknowledged increment. A
 violation ends the run with status 1, and the directories are kept.
 
   --servers N  default 9
@@ -21,6 +20,9 @@ violation ends the run with status 1, and the directories are kept.
   --seed N     selects the faults (default 1)
   --minutes N  begins no new fault after this time (default 30)
   --think-ms N time between two writes of each client, of which a group has three (default 1000)`;
+
+/** How many increments had each outcome. */
+type Counted = Readonly<Record<'acknowledged' | 'unknown', number>>;
 
 const HEALING_MS = 300_000;
 
@@ -91,7 +93,7 @@ async function run(): Promise<void> {
   while (cluster.nodes.length < parseCount('servers', values.servers)) await join();
   for (const name of names) await change('POST', '', { name, members: 3 }, 'group-exists');
   const loads = names.map((group) =>
-    [true, false].map((retries) => new Load({ urls, group, retries, clients: 1, thinkMs, rotates: true })),
+    [true, false].map((retries) => new Load({ urls, group, retries, clients: 1, thinkMs, rotates: true, hasKeys: true })),
   );
   const counters = Promise.all(names.map(count));
   const counts = new Map<string, number>();
@@ -106,15 +108,8 @@ async function run(): Promise<void> {
   isOver = true;
   await Promise.all(loads.flat().map((load) => load.finish()));
   const counted = await counters;
-  const nodes = await nodesAt(anyOf(cluster.nodes));
   for (const [place, group] of names.entries()) {
-    const { acknowledged = 0, unknown = 0 } = counted[place] ?? {};
-    const sum = (await new Paxmesh({ urls, group, timeoutMs: 60_000 }).kv.get<number>('counter')) ?? 0;
-    const isRight = sum >= acknowledged && sum <= acknowledged + unknown;
-    assert.ok(isRight, `${group} has counted ${sum}, after ${acknowledged} acknowledged and ${unknown} unknown`);
-    const carriers = nodes.filter(({ groups }) => groups.some((each) => each.group === group));
-    const members = carriers.map(({ id }) => cluster.node(id));
-    await verify({ nodes: members, untilReady: () => cluster.untilReady() }, loads[place] ?? [], [], group);
+    await verify(group, loads[place] ?? [], counted[place] as Counted);
   }
   const calls = (outcome: 'acknowledged' | 'none' | 'unknown') =>
     loads.flat().flatMap((load) => load.withOutcome(outcome)).length;
@@ -125,8 +120,31 @@ async function run(): Promise<void> {
   );
 }
 
+async function verify(group: string, loads: readonly Load[], { acknowledged, unknown }: Counted): Promise<void> {
+  const { kv } = new Paxmesh({ urls, group, timeoutMs: 60_000 });
+  const sum = (await kv.get<number>('counter')) ?? 0;
+  const isRight = sum >= acknowledged && sum <= acknowledged + unknown;
+  assert.ok(isRight, `${group} has counted ${sum}, after ${acknowledged} acknowledged and ${unknown} unknown`);
+  const etags = new Map<string, string>();
+  for await (const { key, etag } of kv.list()) etags.set(key, etag);
+  for (const { value, outcome } of loads.flatMap(({ calls }) => calls)) {
+    // A second copy of the command would have changed the ETag.
+    const expected = outcome.type === 'acknowledged' ? `"${outcome.instanceId}.${outcome.index}"` : undefined;
+    if (outcome.type !== 'unknown') assert.equal(etags.get(value), expected, `${group}: ${value} ${JSON.stringify(outcome)}`);
+  }
+  // The checksum of an instance covers the whole log before it.
+  await eventually(`the members of ${group} have the same log`, async () => {
+    const read = async <Answer>(url: string, path = '') => (await (await fetch(`${url}/v1/groups/${group}${path}`)).json()) as Answer;
+    const { members = [], applied } = await read<Partial<GroupStatus>>(anyOf(urls));
+    const answers = await Promise.all(members.map(({ url }) => read<Partial<InstanceView>>(url, `/instances/${applied}`)));
+    const checksums = new Set(answers.flatMap(({ checksum }) => checksum ?? []));
+    assert.ok(checksums.size <= 1, `the members of ${group} differ at instance ${applied}`);
+    return members.length > 0 && answers.every(({ checksum }) => checksum !== undefined);
+  });
+}
+
 /** Adds to a key with the client, which repeats each call until it knows the outcome, or its time is over. */
-async function count(group: string): Promise<{ readonly acknowledged: number; readonly unknown: number }> {
+async function count(group: string): Promise<Counted> {
   let [acknowledged, unknown] = [0, 0];
   for (let turn = 0; !isOver; turn++, await pause(thinkMs)) {
     const first = turn % urls.length;
@@ -177,27 +195,22 @@ async function change(method: string, path: string, body?: object, done?: string
   });
 }
 
-async function nodesAt({ url }: NodeProcess): Promise<readonly ClusterNode[]> {
-  return ((await (await fetch(`${url}/v1/cluster`)).json()) as { nodes: readonly ClusterNode[] }).nodes;
-}
-
-/** Waits until all servers are ready, and each group has three voters that are up, without a command. */
+/** Waits until all servers are ready, and each group has three voters that still exist, without a command. */
 async function untilWell(): Promise<void> {
   let ill: readonly string[] = [];
   const isWell = async (): Promise<boolean> => {
     await pause(2000);
     for (const node of cluster.nodes) assert.ok(node.isRunning, `${node.id} has ended: ${node.stderr}`);
-    if (!(await Promise.all(cluster.nodes.map((node) => node.isReady()))).every(Boolean)) return false;
-    const reports = (await nodesAt(anyOf(cluster.nodes))).flatMap(({ groups }) => groups);
-    ill = ['main', ...names].filter((name) => {
-      const own = reports.filter(({ group }) => group === name);
-      const isWhole = own.every(({ members, checks }) => {
-        const voters = members.filter(({ role }) => role === 'voter');
-        const isSettled = members.every(({ role, live }) => live && role !== 'learner');
-        return voters.length === 3 && isSettled && checks.every(({ ok }) => ok);
-      });
-      return own.length < 3 || !isWhole;
-    });
+    const ids = cluster.nodes.map(({ id }) => id);
+    const areReady = await Promise.all(cluster.nodes.map((node) => node.isReady()));
+    const answer = await fetch(`${anyOf(urls)}/v1/groups`).catch(() => null);
+    const { groups = [] } = ((await answer?.json()) ?? {}) as { groups?: readonly GroupStatus[] };
+    const isWhole = ({ gid, members }: GroupStatus) => {
+      const isSettled = members.every(({ id, role }) => ids.includes(id) && role !== 'learner');
+      return gid !== null && isSettled && members.filter(({ role }) => role === 'voter').length === 3;
+    };
+    const whole = groups.filter(isWhole).map(({ group }) => group);
+    ill = [...ids.filter((_, place) => !areReady[place]), ...['main', ...names].filter((name) => !whole.includes(name))];
     return ill.length === 0;
   };
   await eventually('all groups are well', isWell, HEALING_MS).catch((error: Error) => {

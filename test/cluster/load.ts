@@ -16,6 +16,8 @@ export interface Call {
 export interface LoadOptions {
   readonly urls: readonly string[];
   readonly group?: string;
+  /** Makes each value a key, which stays when the log is trimmed. */
+  readonly hasKeys?: boolean;
   readonly clients?: number;
   /** Sends each value to the next node. */
   readonly rotates?: boolean;
@@ -44,15 +46,16 @@ export async function post(
   key: string | null,
   timeoutMs = 20_000,
   answerMs = ANSWER_MS,
-  group = 'main',
+  { group = 'main', hasKeys = false }: Pick<LoadOptions, 'group' | 'hasKeys'> = {},
 ): Promise<Outcome> {
   const headers: Record<string, string> = { 'content-type': 'application/json' };
+  if (hasKeys) headers['paxmesh-machine'] = 'kv';
   if (key !== null) headers['idempotency-key'] = key;
   try {
     const answer = await fetch(`${url}/v1/groups/${group}/proposals?timeoutMs=${timeoutMs}`, {
       method: 'POST',
       headers,
-      body,
+      body: hasKeys ? JSON.stringify({ op: 'put', key: body, value: true }) : body,
       signal: AbortSignal.timeout(timeoutMs + answerMs),
     });
     const json = (await answer.json()) as {
@@ -146,7 +149,7 @@ export class Load {
       let tries = 0;
       for (;;) {
         tries++;
-        outcome = await post(urls[at % urls.length] ?? '', value, key, timeoutMs, NEXT_MS, this.#options.group);
+        outcome = await post(urls[at % urls.length] ?? '', value, key, timeoutMs, NEXT_MS, this.#options);
         if (outcome.type === 'acknowledged') break;
         mayBeApplied ||= outcome.type === 'unknown';
         // A node that shuts down asks its clients to wait.
