@@ -93,7 +93,9 @@ async function run(): Promise<void> {
   while (cluster.nodes.length < parseCount('servers', values.servers)) await join();
   for (const name of names) await change('POST', '', { name, members: 3 }, 'group-exists');
   const loads = names.map((group) =>
-    [true, false].map((retries) => new Load({ urls, group, retries, clients: 1, thinkMs, rotates: true, hasKeys: true })),
+    [true, false].map(
+      (retries) => new Load({ urls, group, retries, clients: 1, thinkMs, rotates: true, hasKeys: true }),
+    ),
   );
   const counters = Promise.all(names.map(count));
   const counts = new Map<string, number>();
@@ -130,13 +132,17 @@ async function verify(group: string, loads: readonly Load[], { acknowledged, unk
   for (const { value, outcome } of loads.flatMap(({ calls }) => calls)) {
     // A second copy of the command would have changed the ETag.
     const expected = outcome.type === 'acknowledged' ? `"${outcome.instanceId}.${outcome.index}"` : undefined;
-    if (outcome.type !== 'unknown') assert.equal(etags.get(value), expected, `${group}: ${value} ${JSON.stringify(outcome)}`);
+    if (outcome.type !== 'unknown')
+      assert.equal(etags.get(value), expected, `${group}: ${value} ${JSON.stringify(outcome)}`);
   }
   // The checksum of an instance covers the whole log before it.
   await eventually(`the members of ${group} have the same log`, async () => {
-    const read = async <Answer>(url: string, path = '') => (await (await fetch(`${url}/v1/groups/${group}${path}`)).json()) as Answer;
+    const read = async <Answer>(url: string, path = '') =>
+      (await (await fetch(`${url}/v1/groups/${group}${path}`)).json()) as Answer;
     const { members = [], applied } = await read<Partial<GroupStatus>>(anyOf(urls));
-    const answers = await Promise.all(members.map(({ url }) => read<Partial<InstanceView>>(url, `/instances/${applied}`)));
+    const answers = await Promise.all(
+      members.map(({ url }) => read<Partial<InstanceView>>(url, `/instances/${applied}`)),
+    );
     const checksums = new Set(answers.flatMap(({ checksum }) => checksum ?? []));
     assert.ok(checksums.size <= 1, `the members of ${group} differ at instance ${applied}`);
     return members.length > 0 && answers.every(({ checksum }) => checksum !== undefined);
@@ -210,7 +216,10 @@ async function untilWell(): Promise<void> {
       return gid !== null && isSettled && members.filter(({ role }) => role === 'voter').length === 3;
     };
     const whole = groups.filter(isWhole).map(({ group }) => group);
-    ill = [...ids.filter((_, place) => !areReady[place]), ...['main', ...names].filter((name) => !whole.includes(name))];
+    ill = [
+      ...ids.filter((_, place) => !areReady[place]),
+      ...['main', ...names].filter((name) => !whole.includes(name)),
+    ];
     return ill.length === 0;
   };
   await eventually('all groups are well', isWell, HEALING_MS).catch((error: Error) => {

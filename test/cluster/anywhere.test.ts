@@ -32,6 +32,7 @@ interface Answer extends GroupStatus {
   readonly detail: string;
   readonly token: string;
   readonly self: boolean;
+  readonly instanceId: number;
   readonly groups: readonly GroupStatus[];
   readonly unreachableGroups: readonly GroupStatus[];
   readonly nodes: readonly ClusterNode[];
@@ -171,6 +172,24 @@ test('a feed is asked to connect again when its group moves, and ends when it is
   const ended = once((await feedOf('moving', OPS)).socket, 'close');
   await ask(200, 'DELETE /groups/moving?confirm=moving');
   assert.equal((await ended)[0], 4404);
+});
+
+test('the values of the log survive when a group leaves its servers and returns', async () => {
+  await add('audit', ['b']);
+  const { instanceId } = await ask(201, 'POST /groups/audit/proposals', { order: 19 });
+  const hasLeft = async (id: string) => {
+    const answer = await fetch(`${cluster.node(id).url}/v1/node`, { headers: { authorization: `Bearer ${OPS}` } });
+    return !(await answer.text()).includes('audit');
+  };
+  await ask(200, 'PATCH /groups/audit', { members: ['c'] });
+  await eventually('it has left b', () => hasLeft('b'));
+  await pause(2000);
+  await cluster.node('b').kill();
+  cluster.node('b').start();
+  await cluster.node('b').untilReady();
+  await ask(200, 'PATCH /groups/audit', { members: ['b'] });
+  await eventually('it has left c', () => hasLeft('c'));
+  assert.match(JSON.stringify(await ask(200, `GET /groups/audit/instances/${instanceId}`)), /"order":19/);
 });
 
 test('a write whose carrier dies has an unknown outcome, and a group without servers can still be seen and removed', async () => {
