@@ -1,7 +1,7 @@
 // A group that other nodes carry, as a program in this process uses it. Calls go to a carrier. Whatever must be answered without
 // waiting comes from the carrier's last answer.
 import type { InstanceId, Millis } from '../core/ids.js';
-import { copyOf } from '../state/state-machine.js';
+import { copyOf } from '../state/copies.js';
 import type { GroupApi, ProgramGroup } from './api.js';
 import type { Calls } from './cluster/calls.js';
 import { type Carriers, notSelf } from './cluster/carriers.js';

@@ -4,7 +4,6 @@ import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { isLearned, type Member, type Membership, memberOf, votersOf } from '../../core/membership.js';
 import { requestedRole } from '../../core/membership-change.js';
 import { GROUPS } from '../../state/format/batch.js';
-import type { MachineVersion } from '../../state/format/command.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import {
   type AddedGroup,
@@ -12,6 +11,7 @@ import {
   idsOf,
   isPlaced,
   MAIN,
+  type MachineVersion,
   type Place,
   type PlacedGroup,
 } from '../../state/system/groups.js';
@@ -48,6 +48,8 @@ export class Places {
   readonly #host: PlacesHost;
   /** The groups that this new server is waiting for, or null if it has all. */
   #copying: readonly PlacedGroup[] | null = null;
+  /** The places of the groups that this node is adding, so that requests at the same time get different servers. */
+  readonly #adding = new Set<readonly Place[]>();
   #closed = false;
 
   constructor(host: PlacesHost) {
@@ -58,8 +60,15 @@ export class Places {
     this.#closed = true;
   }
 
+  /** Chooses the servers for a new group, and calls `add` with them. Throws why there are none. */
+  async forNewGroup<T>(voters: Voters, add: (ids: readonly NodeId[]) => Promise<T>): Promise<T> {
+    const places = withVoters([], this.#choose(voters, []));
+    this.#adding.add(places);
+    return add(idsOf(places)).finally(() => this.#adding.delete(places));
+  }
+
   /** Returns the servers for a group that uses these machines. Those in `places` are preferred. Throws why there are none. */
-  choose(voters: Voters, machines: readonly MachineVersion[], places: readonly Place[] = []): readonly NodeId[] {
+  #choose(voters: Voters, machines: readonly MachineVersion[], places: readonly Place[] = []): readonly NodeId[] {
     const { isLive } = this.#main.servers();
     const ids = typeof voters === 'number' ? this.#some(voters, machines, places) : [...new Set(voters)];
     if (ids.length === 0) throw new PaxmeshError('invalid-request', 'a group needs at least one member');
@@ -72,10 +81,11 @@ export class Places {
 
   #some(count: number, machines: readonly MachineVersion[], places: readonly Place[]): readonly NodeId[] {
     const planner = this.#planner();
+    for (const adding of this.#adding) planner.moved([], adding);
     const up = planner.candidates(machines);
     const all = planner.candidates(machines, ['up', 'away', 'stopping']);
     // The group will probably use the machines of this app.
-    const alike = planner.candidates(this.#main.replicated.ownVersions.map(({ name }) => ({ name, version: 1 })));
+    const alike = planner.candidates(this.#main.reports.own.map(({ name }) => ({ name, version: 1 })));
     let ids: readonly NodeId[] = idsOf(places, 'voter')
       .filter((id) => all.includes(id))
       .slice(0, count);
@@ -103,7 +113,7 @@ export class Places {
   async set(id: GroupId, voters: Voters | null, timeoutMs: Millis): Promise<void> {
     await this.#change(id, timeoutMs, (group) => {
       if (voters === null) return { places: null };
-      const ids = this.choose(voters, this.#machinesOf(group), group.places ?? []);
+      const ids = this.#choose(voters, this.#machinesOf(group), group.places ?? []);
       return { places: withVoters(group.places ?? [], ids), voters: ids.length, isNamed: typeof voters !== 'number' };
     });
   }
@@ -151,7 +161,6 @@ export class Places {
     return {
       members: wanted,
       isPlaced: () => this.#find(id)?.places != null,
-      isServer: (node) => memberOf(this.#main.tracker.current, node) !== undefined,
       addressOf: (node) => this.#addressOf(node),
       change: (before, after, timeoutMs = this.#host.timeoutMs) =>
         this.#change(id, timeoutMs, (group) => this.#changedBy(group, placesOf(before), placesOf(after))),

@@ -10,6 +10,7 @@ export interface PropertySchema {
   readonly maxLength?: number;
   readonly pattern?: string;
   readonly items?: PropertySchema;
+  readonly minItems?: number;
   readonly maxItems?: number;
 }
 
@@ -25,6 +26,7 @@ const CHECKED = new Set([
   'maxLength',
   'pattern',
   'items',
+  'minItems',
   'maxItems',
 ]);
 const FOR_THE_DOCUMENT = new Set(['description', 'default']);
@@ -56,11 +58,11 @@ export function checkOf(schema: PropertySchema): Check {
   }
 }
 
-function listCheck({ items, maxItems = Number.POSITIVE_INFINITY }: PropertySchema): Check {
+function listCheck({ items, minItems = 0, maxItems = Number.POSITIVE_INFINITY }: PropertySchema): Check {
   const check = checkOf(items as PropertySchema);
   return (name, value) => {
-    if (!Array.isArray(value) || value.length > maxItems) {
-      return invalidRequest(`${name} must be a list of at most ${maxItems}`);
+    if (!Array.isArray(value) || value.length < minItems || value.length > maxItems) {
+      return invalidRequest(`${name} must be a list of ${minItems} to ${maxItems}`);
     }
     for (const item of value) {
       const fault = check(`each of ${name}`, item);
