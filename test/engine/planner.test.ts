@@ -28,7 +28,9 @@ class Plan {
     const members = [...this.presences.keys()].map((id): Member => ({ id, url: id, role: 'standby', store: null }));
     const presenceOf = (id: string) => this.presences.get(id) ?? 'lost';
     const main = { gid: 'g', version: 0, members };
-    return new Planner(this.groups, { main, presenceOf, isLive: (id) => presenceOf(id) === 'up', lackOf: () => null });
+    const isLive = (id: string) => presenceOf(id) === 'up';
+    const isGone = (id: string) => presenceOf(id) === 'lost';
+    return new Planner(this.groups, { main, presenceOf, isLive, isGone, lackOf: () => null });
   }
 
   #move(group: PlacedGroup, places: readonly Place[]): void {
@@ -92,6 +94,8 @@ test('few trios remain when a server is lost, and when servers are added', () =>
 test('a new server among many copies twice as many groups as the others carry, from the oldest servers', () => {
   const plan = new Plan(30, 300);
   plan.grow(1);
+  // It is not connected to these yet.
+  for (const id of ['s0', 's1']) plan.presences.set(id, 'away');
   const copies = plan.planner.copiesFor('s30');
   assert.equal(copies.length, 60);
   assert.deepEqual([...new Set(copies.flatMap(({ places }) => idsOf(places)))], ['s0', 's1', 's2', 's3', 's4', 's5']);

@@ -38,6 +38,7 @@ export function serversOf({
     main,
     presenceOf: (id) => presences.get(id) ?? 'lost',
     isLive: (id) => tracker.isLive(id),
+    isGone: (id) => !tracker.isLive(id) && tracker.awayMs(id, clock.now(), true) >= goneMs,
     lackOf: (id, machines) =>
       machines.find(({ name, version }) => (reports.versionOn(id, name) ?? 0) < version && isInMain(name)) ?? null,
   };

@@ -242,7 +242,7 @@ export class Places {
         const group = groups.get(id);
         return group?.isOutside === false && memberOf(group.parts.tracker.current, self)?.role === 'standby';
       };
-      const running = own().filter((group) => !hasCopy(group) && planner.canMove(group));
+      const running = own().filter((group) => !hasCopy(group) && planner.canCopy(group));
       const { bytes, bytesMax } = memory.stateSize;
       const next = bytes < COPIES_SHARE * bytesMax ? planner.copiesFor(self).filter(({ id }) => older.has(id)) : [];
       this.#copying = [...running, ...next];

@@ -23,6 +23,8 @@ export interface Servers {
   readonly main: Membership;
   presenceOf(id: NodeId): Presence;
   isLive(id: NodeId): boolean;
+  /** Whether the server has been away for half a minute. */
+  isGone(id: NodeId): boolean;
   /** Returns a machine that the server's app lacks in this version, or null. */
   lackOf(id: NodeId, machines: readonly MachineVersion[]): MachineVersion | null;
 }
@@ -82,9 +84,15 @@ export class Planner {
   }
 
   /** Whether enough of its servers are connected for the group to change its members. */
-  canMove({ places, movesFrom }: PlacedGroup): boolean {
+  #canMove({ places, movesFrom }: PlacedGroup): boolean {
     const voters = idsOf(places, 'voter');
     return 2 * [...new Set([...voters, ...movesFrom])].filter(this.#servers.isLive).length > voters.length;
+  }
+
+  /** Whether a new server can expect a copy of the group. It may not be connected to all servers yet. */
+  canCopy({ places }: PlacedGroup): boolean {
+    const voters = idsOf(places, 'voter');
+    return 2 * voters.filter(this.#servers.isGone).length < voters.length;
   }
 
   /** Whether the group loses its majority when the servers that were told to stop have done so. */
@@ -102,7 +110,7 @@ export class Planner {
     const { places, voters: count, machines } = group;
     const voters = idsOf(places, 'voter');
     if (voters.length === count && places.every(({ id }) => presenceOf(id) === 'up')) return null;
-    if (!this.canMove(group)) return null;
+    if (!this.#canMove(group)) return null;
     const candidates = this.candidates(machines);
     const standbys = idsOf(places, 'standby').filter((id) => candidates.includes(id));
     const isAtRisk = this.isAtRisk(group);
@@ -148,7 +156,7 @@ export class Planner {
     const own = this.#groups.filter(({ places }) => idsOf(places).includes(id));
     const wanted = this.#groups.filter((group) => {
       const hasRoom = idsOf(group.places, 'standby').length < group.voters;
-      return hasRoom && !idsOf(group.places).includes(id) && this.canMove(group) && lackOf(id, group.machines) === null;
+      return hasRoom && !idsOf(group.places).includes(id) && this.canCopy(group) && lackOf(id, group.machines) === null;
     });
     const most = 2 * Math.max(0, ...this.#loads.values());
     return wanted.sort((a, b) => ageOf(a) - ageOf(b)).slice(0, Math.max(0, most - own.length));

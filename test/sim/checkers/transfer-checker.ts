@@ -33,9 +33,9 @@ export class TransferChecker {
     this.#transfers.set(`${sender} ${group} ${receiver}`, { instance, at: now });
   }
 
-  /** A new process does not know the transfers of the last one. */
-  onStart(sender: NodeId): void {
-    for (const key of this.#transfers.keys()) if (key.startsWith(`${sender} `)) this.#transfers.delete(key);
+  /** A new process does not know the transfers of the last one, and neither does a group that returns to its node. */
+  onCreated(sender: NodeId, group: GroupId): void {
+    for (const key of this.#transfers.keys()) if (key.startsWith(`${sender} ${group} `)) this.#transfers.delete(key);
   }
 
   /** `fullUntil`: a node without space does not keep its log for others, and forgets all transfers. */
