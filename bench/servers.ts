@@ -1,7 +1,8 @@
 // What a commit costs as servers are added, with groups on all of them and on three each: `node dist/bench/servers.js [seconds]`.
-// One client for each group writes one value at a time, so each value is a commit.
+// One client for each group writes one value at a time, so each value is a commit. What the idle cluster uses is subtracted.
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { print } from '../scripts/program.js';
 import type { GroupStatus } from '../src/engine/views.js';
 import { load } from './http-load.js';
@@ -13,7 +14,7 @@ const JSON_TYPE = { 'content-type': 'application/json' };
 const VALUE = JSON.stringify('x'.repeat(98));
 const durationMs = 1000 * Number(process.argv[2] ?? 10);
 
-print('| servers | a group is on | clients ask | processor time | messages | bytes |\n|---|---|---|---|---|---|');
+print('| servers | a group is on | clients ask | processor time | messages | bytes | commits |\n|---|---|---|---|---|---|---|');
 for (const servers of [3, 6, 9]) {
   for (const members of servers === 3 ? [3] : [undefined, 3]) {
     const processes = new Processes();
@@ -53,13 +54,20 @@ async function compare(processes: Processes, servers: number, members: number | 
       return (await Promise.all(loads)).reduce((sum, { count }) => sum + count, 0);
     };
     await write(WARM_UP_MS);
-    const [sent, cpu] = [await traffic(urls), cpuMs(children)];
-    const commits = await write(durationMs);
-    const ms = (cpuMs(children) - cpu) / commits;
-    const [messages = 0, bytes = 0] = (await traffic(urls)).map((sum, at) => (sum - (sent[at] ?? 0)) / commits);
-    const cells = [servers, members ?? 'all', way, `${ms.toFixed(2)} ms`, messages.toFixed(1), bytes.toFixed(0)];
+    const busy = await measure(urls, children, () => write(durationMs));
+    const idle = await measure(urls, children, () => pause(durationMs, 0));
+    const [ms = 0, messages = 0, bytes = 0] = busy.used.map((sum, at) => (sum - (idle.used[at] ?? 0)) / busy.commits);
+    const cells = [servers, members ?? 'all', way, `${ms.toFixed(2)} ms`, messages.toFixed(1), bytes.toFixed(0), busy.commits];
     print(`| ${cells.join(' | ')} |`);
   }
+}
+
+/** Returns the processor time, messages and bytes of all servers during `work`, which returns how many commits it has made. */
+async function measure(urls: readonly URL[], children: readonly ChildProcess[], work: () => Promise<number>) {
+  const before = [await traffic(urls), cpuMs(children)].reverse().flat();
+  const commits = await work();
+  const after = [cpuMs(children), await traffic(urls)].flat();
+  return { commits, used: after.map((sum, at) => sum - (before[at] ?? 0)) };
 }
 
 /** Starts three servers, which the others join. */
@@ -82,7 +90,7 @@ async function start(processes: Processes, count: number): Promise<{ urls: URL[]
   return { urls, children };
 }
 
-/** Returns the messages and the bytes that all servers have sent to each other. */
+/** Returns the messages and the bytes that all servers sent to each other so far. */
 async function traffic(urls: readonly URL[]): Promise<readonly number[]> {
   const texts = await Promise.all(urls.map(async (url) => (await fetch(new URL('/metrics', url))).text()));
   return ['messages', 'bytes'].map((unit) => {

@@ -37,7 +37,7 @@ const thinkMs = parseCount('think-ms', values['think-ms']);
 const random = new Random(parseCount('seed', values.seed));
 const names = Array.from({ length: parseCount('groups', values.groups) }, (_, place) => `g${place + 1}`);
 const cluster = await Cluster.start();
-/** Of the servers that belong to the cluster now. The clients see each change. */
+/** The addresses of the servers that belong to the cluster now. The clients see each change. */
 const urls = [...cluster.urls];
 let joined = 0;
 let isOver = false;
