@@ -23,7 +23,7 @@ import { MOVES_MAX } from '../limits.js';
 import type { Clock } from '../ports.js';
 import { sleep } from '../sleep.js';
 import type { Committed, ReadyCheck } from '../views.js';
-import { canVote, Planner, withVoters } from './planner.js';
+import { canVote, Planner, withVoters } from '../admin/planner.js';
 
 const POLL_MS = 100;
 /** A new server copies no more groups when its state has reached this share of the limit. */
