@@ -14,7 +14,9 @@ const JSON_TYPE = { 'content-type': 'application/json' };
 const VALUE = JSON.stringify('x'.repeat(98));
 const durationMs = 1000 * Number(process.argv[2] ?? 10);
 
-print('| servers | a group is on | clients ask | processor time | messages | bytes | commits |\n|---|---|---|---|---|---|---|');
+print(
+  '| servers | a group is on | clients ask | processor time | messages | bytes | commits |\n|---|---|---|---|---|---|---|',
+);
 for (const servers of [3, 6, 9]) {
   for (const members of servers === 3 ? [3] : [undefined, 3]) {
     const processes = new Processes();
@@ -57,7 +59,15 @@ async function compare(processes: Processes, servers: number, members: number | 
     const busy = await measure(urls, children, () => write(durationMs));
     const idle = await measure(urls, children, () => pause(durationMs, 0));
     const [ms = 0, messages = 0, bytes = 0] = busy.used.map((sum, at) => (sum - (idle.used[at] ?? 0)) / busy.commits);
-    const cells = [servers, members ?? 'all', way, `${ms.toFixed(2)} ms`, messages.toFixed(1), bytes.toFixed(0), busy.commits];
+    const cells = [
+      servers,
+      members ?? 'all',
+      way,
+      `${ms.toFixed(2)} ms`,
+      messages.toFixed(1),
+      bytes.toFixed(0),
+      busy.commits,
+    ];
     print(`| ${cells.join(' | ')} |`);
   }
 }

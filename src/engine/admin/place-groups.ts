@@ -5,10 +5,10 @@ import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/system/groups.js';
 import type { GroupParts } from '../base/group-parts.js';
-import { Planner, type Presence, type Servers } from './planner.js';
 import { FORGOTTEN_AFTER, GONE_MS, MOVES_MAX, STANDS_BY_FOR } from '../limits.js';
 import type { Master } from './master.js';
 import type { Chore } from './master-tasks.js';
+import { Planner, type Presence, type Servers } from './planner.js';
 
 const LOOK_MS = 500;
 /** A move without a copy counts as this share of one. */

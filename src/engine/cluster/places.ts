@@ -15,6 +15,7 @@ import {
   type Place,
   type PlacedGroup,
 } from '../../state/system/groups.js';
+import { canVote, Planner, withVoters } from '../admin/planner.js';
 import type { Placement } from '../base/group-options.js';
 import type { MemoryBudget } from '../base/memory-budget.js';
 import { PaxmeshError } from '../errors.js';
@@ -23,7 +24,6 @@ import { MOVES_MAX } from '../limits.js';
 import type { Clock } from '../ports.js';
 import { sleep } from '../sleep.js';
 import type { Committed, ReadyCheck } from '../views.js';
-import { canVote, Planner, withVoters } from '../admin/planner.js';
 
 const POLL_MS = 100;
 /** A new server copies no more groups when its state has reached this share of the limit. */
