@@ -2,6 +2,7 @@
 // Attempts with the same idempotency key have the same number.
 import type { GroupId, InstanceId } from '../../../src/core/ids.js';
 import type { ProposalState } from '../../../src/engine/views.js';
+import type { Command } from '../../../src/state/format/command.js';
 import { demand } from '../violation.js';
 import type { KeyOrder } from './kv-model.js';
 
@@ -50,6 +51,17 @@ export interface CommandRecord {
 export class ClientHistory {
   readonly commands: CommandRecord[] = [];
   readonly #floors = new Map<GroupId, InstanceId>();
+  readonly #submitted = new Map<string, Command>();
+
+  onSubmitted(group: GroupId, command: Command): void {
+    this.#submitted.set(`${group} ${command.id.origin} ${command.id.sequence}`, command);
+  }
+
+  /** Returns a command with its content and conditions, which the log doesn't have if its proposer has refused it. */
+  asSubmitted(group: GroupId, command: Command): Command {
+    const { bytes, ifMaster } = this.#submitted.get(`${group} ${command.id.origin} ${command.id.sequence}`) ?? command;
+    return { ...command, bytes, ifMaster };
+  }
 
   /** The highest instance that a client has seen. What begins now must see it, too. */
   floorOf(group: GroupId): InstanceId {
