@@ -101,6 +101,12 @@ export class MachineReports {
     return used === 0 ? common : Math.max(used, needed, this.#settled(machine, common));
   };
 
+  /** Returns the version of a machine on a server, 0 if it's missing there, or null if the server has not reported. */
+  versionOn(id: NodeId, machine: string): number | null {
+    const machines = id === this.#group.tracker.self ? this.own : this.#reports.get(id)?.machines;
+    return machines === undefined ? null : versionIn(machines, machine);
+  }
+
   /** Returns the nodes that lack this version of a machine. */
   without(machine: string, version: number): readonly NodeId[] {
     return [...this.#versionsOf(machine)].flatMap(([id, has]) => (has < version ? [id] : [])).sort();

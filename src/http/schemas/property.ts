@@ -10,6 +10,7 @@ export interface PropertySchema {
   readonly maxLength?: number;
   readonly pattern?: string;
   readonly items?: PropertySchema;
+  readonly minItems?: number;
   readonly maxItems?: number;
 }
 
@@ -25,6 +26,7 @@ const CHECKED = new Set([
   'maxLength',
   'pattern',
   'items',
+  'minItems',
   'maxItems',
 ]);
 const FOR_THE_DOCUMENT = new Set(['description', 'default']);
@@ -34,10 +36,13 @@ export function checkOf(schema: PropertySchema): Check {
   const unknown = Object.keys(schema).find((keyword) => !CHECKED.has(keyword) && !FOR_THE_DOCUMENT.has(keyword));
   if (unknown !== undefined) throw new Error(`requests are not checked for the schema keyword ${unknown}`);
   if (typeof schema.type !== 'string') {
-    const [type = '', other] = schema.type;
-    if (other !== 'null') throw new Error(`requests are not checked for the schema type ${schema.type}`);
-    const check = checkOf({ ...schema, type });
-    return (name, value) => (value === null ? null : check(name, value));
+    const { type: types } = schema;
+    const checks = new Map(types.map((type) => [type, type === 'null' ? () => null : checkOf({ ...schema, type })]));
+    // A value of another type gets the error of the first one.
+    return (name, value) => {
+      const type = value === null ? 'null' : Array.isArray(value) ? 'array' : '';
+      return (checks.get(type) ?? (checks.get(types[0] ?? '') as Check))(name, value);
+    };
   }
   switch (schema.type) {
     case 'integer':
@@ -53,11 +58,11 @@ export function checkOf(schema: PropertySchema): Check {
   }
 }
 
-function listCheck({ items, maxItems = Number.POSITIVE_INFINITY }: PropertySchema): Check {
+function listCheck({ items, minItems = 0, maxItems = Number.POSITIVE_INFINITY }: PropertySchema): Check {
   const check = checkOf(items as PropertySchema);
   return (name, value) => {
-    if (!Array.isArray(value) || value.length > maxItems) {
-      return invalidRequest(`${name} must be a list of at most ${maxItems}`);
+    if (!Array.isArray(value) || value.length < minItems || value.length > maxItems) {
+      return invalidRequest(`${name} must be a list of ${minItems} to ${maxItems}`);
     }
     for (const item of value) {
       const fault = check(`each of ${name}`, item);
