@@ -64,9 +64,11 @@ export function tokenCheck(
   return (request) => {
     const caller = passedOn.get(request.raw.socket)?.caller;
     if (caller) [request.tokenName, request.role] = [caller.name, caller.role];
-    if (caller || tokens.length === 0) return null;
+    if (!caller && tokens.length === 0) return null;
     const needed = roleOf(request);
     if (needed === 'open') return null;
+    // The other node may have checked another route, because it reads an unusual address differently.
+    if (caller) return roleRefusal(caller.role, needed);
     try {
       const held = authorized(tokens, app.node, request, needed);
       // Other nodes propose its commands without looking at the token.
@@ -108,8 +110,14 @@ export function authorized(
       needsTokens ? NO_TOKENS : 'send a token of this cluster as Authorization: Bearer …',
     );
   }
-  if (RANK[held.role] >= RANK[needed]) return held;
-  throw new PaxmeshError('forbidden', `this needs the role ${needed}, but the token has the role ${held.role}`);
+  const refusal = roleRefusal(held.role, needed);
+  if (refusal !== null) throw refusal;
+  return held;
+}
+
+function roleRefusal(role: TokenRole, needed: TokenRole): PaxmeshError | null {
+  if (RANK[role] >= RANK[needed]) return null;
+  return new PaxmeshError('forbidden', `this needs the role ${needed}, but the token has the role ${role}`);
 }
 
 /**

@@ -16,7 +16,8 @@ import { eventually, type NodeProcess, pause } from './node-process.js';
 const { after, before, test } = inWorld();
 const keep = keeper(after);
 const OPS = 'a-token-of-the-settings';
-const ENV = { PAXMESH_LEASE_MS: '2000', PAXMESH_TOKENS: `ops:admin:${OPS}` };
+const APP = 'a-token-that-only-writes';
+const ENV = { PAXMESH_LEASE_MS: '2000', PAXMESH_TOKENS: `ops:admin:${OPS},app:write:${APP}` };
 let cluster: Cluster;
 let a: NodeProcess;
 
@@ -158,6 +159,14 @@ test('the body of a request cannot pass for another request', async () => {
   const [answer] = await once(request(`${a.url}/v1/groups/acme/kv/large`, { headers }).end(hidden), 'response');
   await text(answer);
   await ask(404, 'GET /groups/acme/kv/hidden');
+});
+
+test('an address that the carrier reads differently gives a token no more rights', async () => {
+  const path = '/v1/%67roups/acme/kv/key#/v1/groups/some?confirm=some';
+  const headers = { authorization: `Bearer ${APP}` };
+  const [answer] = await once(request(a.url, { method: 'DELETE', path, headers }).end(), 'response');
+  assert.equal(answer.statusCode, 403, await text(answer));
+  await ask(200, 'GET /groups/some');
 });
 
 test('a feed is asked to connect again when its group moves, and ends when it is removed', async () => {
