@@ -169,6 +169,18 @@ test('an address that the carrier reads differently gives a token no more rights
   await ask(200, 'GET /groups/some');
 });
 
+test('a member can be removed by a request that it answers itself', async () => {
+  await add('shrinking', ['a', 'b', 'c', 'd']);
+  assert.equal(idsIn(await ask(200, 'DELETE /groups/shrinking/members/a')), 'b,c,d');
+  await ask(200, 'POST /groups/shrinking/master/transfer', { to: 'b' });
+  await eventually('requests go to the master', async () => {
+    return (await get('/v1/groups/shrinking/members')).headers.get('paxmesh-node') === 'b';
+  });
+  assert.equal(idsIn(await ask(200, 'DELETE /groups/shrinking/members/b')), 'c,d');
+  await ask(201, 'POST /groups', { name: 'everywhere' });
+  assert.doesNotMatch(idsIn(await ask(200, 'DELETE /groups/everywhere/members/a')), /a/);
+});
+
 test('a feed is asked to connect again when its group moves, and ends when it is removed', async () => {
   await add('moving', ['d']);
   const { socket, frames } = await feedOf('moving', OPS);
