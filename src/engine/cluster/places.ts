@@ -103,6 +103,15 @@ export class Places {
     throw new PaxmeshError('unknown-machine', detail);
   }
 
+  /** A server that has never reported its machines doesn't count. */
+  #mustFitAll(machines: readonly MachineVersion[]): void {
+    const { tracker, reports } = this.#main;
+    for (const { id } of tracker.current.members) {
+      const reported = machines.filter(({ name }) => reports.versionOn(id, name) !== null);
+      this.#mustFit(id, reported);
+    }
+  }
+
   #addressOf(id: NodeId): string {
     const member = memberOf(this.#main.tracker.current, id);
     if (member !== undefined) return member.url;
@@ -112,7 +121,10 @@ export class Places {
   /** Resolves when `main` has agreed on other voters. Null: all members of `main`. */
   async set(id: GroupId, voters: Voters | null, timeoutMs: Millis): Promise<void> {
     await this.#change(id, timeoutMs, (group) => {
-      if (voters === null) return { places: null };
+      if (voters === null) {
+        this.#mustFitAll(this.#machinesOf(group));
+        return { places: null };
+      }
       const ids = this.#choose(voters, this.#machinesOf(group), group.places ?? []);
       return { places: withVoters(group.places ?? [], ids), voters: ids.length, isNamed: typeof voters !== 'number' };
     });
