@@ -12,16 +12,17 @@ export function sync(fd: number): Promise<void> {
 
 /**
  * Makes the directory, and its parents where they are missing. `mkdir` with `recursive` would try again forever where a
- * parent exists and yet nothing can be made in it, such as under /proc.
+ * parent exists and yet nothing can be made in it, such as under /proc. Throws if `within` is missing, instead of making it.
  */
-export async function makeDurableDirectory(directory: string): Promise<void> {
+export async function makeDurableDirectory(directory: string, within?: string): Promise<void> {
+  if (directory === within) return void (await stat(directory));
   try {
     await mkdir(directory);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'EEXIST' && (await stat(directory)).isDirectory()) return;
     if (code !== 'ENOENT' || dirname(directory) === directory) throw error;
-    await makeDurableDirectory(dirname(directory));
+    await makeDurableDirectory(dirname(directory), within);
     await mkdir(directory).catch((failure: NodeJS.ErrnoException) => {
       // Another process has been faster.
       if (failure.code !== 'EEXIST') throw failure;
