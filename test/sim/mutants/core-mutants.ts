@@ -89,14 +89,14 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     },
     'agreement',
     'lease-and-drift',
-    240,
+    3,
   ),
   mutant(
     'the last reported vote wins',
     { 'highest-vote-wins': after('if (message.vote !== null) phase.highestVote = message.vote;') },
     'agreement',
     'five-nodes',
-    325,
+    100,
   ),
   mutant(
     'a ballot is used again after a restart',
@@ -126,7 +126,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     },
     'stability',
     'crash-inside-save',
-    10,
+    45,
   ),
   mutant(
     'the checksum does not advance when a vote is closed',
@@ -179,7 +179,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'new-voters-know-it': ['>', '>='] },
     'change-is-learned',
     'members-at-random',
-    1,
+    2,
   ),
   // With one refusal and one silent voter out of three, a ballot is neither won nor lost by count.
   mutant(
