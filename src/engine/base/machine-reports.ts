@@ -30,9 +30,9 @@ interface Report extends Omit<MachineReport, 'awayMs'> {
 
 export class MachineReports {
   readonly #group: Uses;
-  /** Of the nodes with a store. */
+  /** The last report of each node that has a store. */
   readonly #reports = new Map<NodeId, Report>();
-  /** Of the connected guests, null until they report. One that has left never returns, because each has a new id. */
+  /** The machines of each connected guest, or null until it reports. A guest that leaves never returns with the same id. */
   readonly #guests = new Map<NodeId, Machines | null>();
   /** What nodes had until recently. Each delays newer versions until the deploy can no longer be taken back. */
   #recent: { readonly machines: Machines; readonly until: Millis }[] = [];
