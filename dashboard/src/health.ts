@@ -12,8 +12,17 @@ export interface Health {
 /** From this share on, the memory for the state counts as almost full. */
 const FULL_SHARE = 0.8;
 
+const votersOf = (group: string) => statusOf(group)?.members.filter(({ role }) => role === 'voter') ?? [];
+
+/** Says how many nodes can fail, which the group with the fewest voters decides. */
+export function toleranceOf(groups: readonly string[]): string {
+  const [weakest = 'main'] = groups.toSorted((one, other) => votersOf(one).length - votersOf(other).length);
+  const { text } = healthOf(weakest);
+  return weakest === (groups[0] ?? 'main') ? text : `The group ${weakest} has the fewest voters. ${text}`;
+}
+
 export function healthOf(group: string): Health {
-  const voters = statusOf(group)?.members.filter(({ role }) => role === 'voter') ?? [];
+  const voters = votersOf(group);
   if (voters.length === 0) {
     return {
       tone: 'bad',
