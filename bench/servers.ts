@@ -72,7 +72,7 @@ async function compare(processes: Processes, servers: number, members: number | 
   }
 }
 
-/** Returns the processor time, messages and bytes of all servers during `work`, which returns how many commits it has made. */
+/** Returns the processor time, messages and bytes of all servers during `work`, which returns the number of its commits. */
 async function measure(urls: readonly URL[], children: readonly ChildProcess[], work: () => Promise<number>) {
   const before = [await traffic(urls), cpuMs(children)].reverse().flat();
   const commits = await work();

@@ -71,7 +71,7 @@ export class Lock extends Operations implements AsyncDisposable {
 interface LockKind {
   /** The size of a semaphore, whose locks are `name/0`, `name/1` and so on. */
   readonly places?: number;
-  /** Only for `lead`, which handles each refusal itself if nobody awaits it. */
+  /** Only for `lead`, which handles each refusal itself if it isn't awaited. */
   readonly leader?: { readonly retries: Retries; readonly isAwaited: () => Promise<boolean> };
 }
 

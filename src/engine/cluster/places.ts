@@ -26,7 +26,7 @@ import { sleep } from '../sleep.js';
 import type { Committed, ReadyCheck } from '../views.js';
 
 const POLL_MS = 100;
-/** A new server copies no more groups when its state has reached this share of the limit. */
+/** A new server stops copying groups when its state reaches this share of the limit. */
 const COPIES_SHARE = 1 / 2;
 
 /** The servers that vote in a group: their number, or their names. */
