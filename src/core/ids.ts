@@ -15,3 +15,6 @@ export type Millis = number;
 
 /** The random identity a store gets when it is first used. A wiped store comes back with another one. */
 export type StoreId = string;
+
+/** Later than any time. */
+export const NEVER: Millis = Number.POSITIVE_INFINITY;

@@ -33,7 +33,8 @@ export interface Membership {
 }
 
 export function memberOf(membership: Membership, node: NodeId): Member | undefined {
-  return membership.members.find((member) => member.id === node);
+  for (const member of membership.members) if (member.id === node) return member;
+  return undefined;
 }
 
 export function votersOf(membership: Pick<Membership, 'members'>): readonly Member[] {

@@ -1,6 +1,6 @@
 // Extends the lease of an idle group without writing to its log. Only a voter can acquire a lease, so it lasts if every voter promises
 // not to. If one doesn't answer, the master renews the lease in the log, where a majority is enough.
-import type { InstanceId, Millis, NodeId } from '../../core/ids.js';
+import { type InstanceId, type Millis, NEVER, type NodeId } from '../../core/ids.js';
 import { mayVote, votersOf } from '../../core/membership.js';
 import { MASTER } from '../../state/format/batch.js';
 import type { Command } from '../../state/format/command.js';
@@ -8,7 +8,6 @@ import type { MasterState } from '../../state/system/master.js';
 import type { GroupParts } from '../base/group-parts.js';
 import type { ExtendLease, LeaseExtended } from '../messages.js';
 import type { PeerHello } from '../ports.js';
-import type { TimedPart } from '../timed-part.js';
 
 /** The parts of the group that this one uses. */
 type Uses = Pick<GroupParts, 'clock' | 'guests' | 'lease' | 'loop' | 'replicated' | 'self' | 'store' | 'tracker'>;
@@ -20,15 +19,12 @@ const LEASES_MAX = 30;
 
 export class IdleLease {
   readonly #group: Uses;
-  readonly #timers: Pick<TimedPart, 'wakeAt'>;
   #idleEntries = 0;
   /** The extension that this node has asked for, with the voters that have not promised it yet. */
   #asked: { readonly request: ExtendLease; readonly missing: Set<NodeId> } | null = null;
 
-  /** `timers` says whether something in the group is waiting for its time. */
-  constructor(group: Uses, timers: Pick<TimedPart, 'wakeAt'>) {
+  constructor(group: Uses) {
     this.#group = group;
-    this.#timers = timers;
   }
 
   applied(commands: readonly Command[]): void {
@@ -47,7 +43,8 @@ export class IdleLease {
     const open = this.#settledOpen;
     if (open === null || this.#idleEntries < IDLE_ENTRIES || now - renewedAt >= LEASES_MAX * leaseMs) return false;
     const voters = votersOf(tracker.current);
-    if (this.#timers.wakeAt !== null || tracker.liveVoters().length < voters.length) return false;
+    const waitsForTime = loop.deadlines.at('machines') !== NEVER;
+    if (waitsForTime || tracker.liveVoters().length < voters.length) return false;
     const request: ExtendLease = { type: 'extend-lease', renewal, startedAtMs: Math.floor(now), open };
     this.#asked = { request, missing: new Set(voters.map(({ id }) => id)) };
     for (const id of [...tracker.current.members.map((member) => member.id), ...guests()])

@@ -7,7 +7,7 @@ import { idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/syste
 import type { GroupParts } from '../base/group-parts.js';
 import { FORGOTTEN_AFTER, GONE_MS, MOVES_MAX, STANDS_BY_FOR } from '../limits.js';
 import type { Master } from './master.js';
-import type { Chore } from './master-tasks.js';
+import type { MasterTask } from './master-tasks.js';
 import { Planner, type Presence, type Servers } from './planner.js';
 
 const LOOK_MS = 500;
@@ -48,7 +48,7 @@ export function placeGroups(
   main: Pick<GroupParts, 'propose' | 'replicated' | 'settings' | 'tracker'>,
   master: Master,
   serversNow: () => Servers,
-): Chore {
+): MasterTask {
   const { propose, replicated, settings, tracker } = main;
   const lostMs = FORGOTTEN_AFTER * (settings.goneMs ?? GONE_MS);
   /** The servers at the last look, and since when they have been like that. */

@@ -65,12 +65,15 @@ export class Reserve {
 
   /** The free space, without the part that the reserve still lacks. */
   get space(): Space {
-    const { total, free } = this.#space.now;
-    return { total, free: free - Math.max(0, this.#goal - this.#bytes) };
+    const space = this.#space.now;
+    return { total: space.total, free: space.free - Math.max(0, this.#goalIn(space) - this.#bytes) };
   }
 
   get #goal(): number {
-    const { total, free } = this.#space.now;
+    return this.#goalIn(this.#space.now);
+  }
+
+  #goalIn({ total, free }: Space): number {
     if (total === Number.POSITIVE_INFINITY) return 0;
     const ofDisk = Math.min(Math.floor(total * SHARE), BYTES_MAX);
     if (free <= FREE_LARGE * ofDisk && !this.#quota.isSmall) return ofDisk;
