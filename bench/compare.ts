@@ -1,18 +1,17 @@
 // Compares this build with another revision. Both run at the same time and take turns in short slices, so that whatever else the
 // machine does hits both.
-import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { parseOptions, print } from '../scripts/program.js';
+import { Apps } from './apps.js';
 import { load } from './http-load.js';
 import { type Cluster, cpuMs, freePorts, loneNode, Processes, ROOT, spawnNode, startPaxmesh } from './process.js';
 import { buildRevision, defaultRevision, findRevision, NoRevision } from './revision.js';
 
 const USAGE = `usage: npm run bench -- [options]
 
-Compares this build with another revision and prints ratios. Takes about five minutes.
+Compares this build with another revision and prints ratios. Takes about seven minutes.
 
   --quick         about a minute, with a wider spread
   --against REV   default: where this branch left main, or the previous commit
@@ -20,12 +19,12 @@ Compares this build with another revision and prints ratios. Takes about five mi
 example: npm run bench -- --quick --against v0.1.0`;
 
 const options = parseOptions(USAGE, { quick: { type: 'boolean', default: false }, against: { type: 'string' } });
-const SLICE_MS = options.quick ? 600 : 2000;
-const ROUNDS_MAX = options.quick ? 5 : 11;
+const SLICE_MS = options.quick ? 400 : 2000;
+const ROUNDS_MAX = options.quick ? 5 : 9;
 /** No round begins later. */
-const LAST_ROUND_MS = options.quick ? 40_000 : Number.POSITIVE_INFINITY;
+const LAST_ROUND_MS = options.quick ? 60_000 : Number.POSITIVE_INFINITY;
 /** Long enough to compile most code. */
-const WARM_UP_MS = options.quick ? 1500 : 6000;
+const WARM_UP_MS = options.quick ? 1000 : 4000;
 /** With fewer rounds, all of them may point in one direction by chance. */
 const ROUNDS_FOR_VERDICT = 5;
 /** A node has settled so long after it became ready. */
@@ -35,8 +34,14 @@ const IDLE_MS = 500;
 const FIGURES = {
   one: { name: 'commits/s over HTTP, 1 connection', better: 1, digits: 0 },
   many: { name: 'commits/s over HTTP, 64 connections', better: 1, digits: 0 },
-  embedded: { name: 'commits/s in process, 1,000 callers', better: 1, digits: 0 },
-  cpu: { name: 'CPU seconds per 10,000 commits, 64 connections', better: -1, digits: 2 },
+  cpu: { name: '  ms of processor time for each', better: -1, digits: 3 },
+  lone: { name: 'commits/s in an app, 1 caller', better: 1, digits: 0 },
+  loneCpu: { name: '  ms of processor time for each', better: -1, digits: 2 },
+  fiftyCpu: { name: '  the same at 50 commits/s', better: -1, digits: 2 },
+  thousand: { name: 'commits/s in an app, 1,000 callers', better: 1, digits: 0 },
+  customers: { name: 'updates/s of one counter, 4 callers on 3 servers', better: 1, digits: 0 },
+  orderCpu: { name: 'ms of processor time for an order, at 10/s', better: -1, digits: 1 },
+  orderMs: { name: '  ms until its answer', better: -1, digits: 1 },
   start: { name: 'seconds from start to ready', better: -1, digits: 2 },
   memory: { name: 'MB of memory when idle', better: -1, digits: 0 },
 } as const;
@@ -46,8 +51,7 @@ type Figures = Record<keyof typeof FIGURES, number>;
 interface Contestant {
   readonly root: string;
   readonly cluster: Cluster;
-  /** Returns commits per second in process. */
-  readonly embedded: (durationMs: number) => Promise<number>;
+  readonly apps: Apps;
 }
 
 const processes = new Processes();
@@ -75,29 +79,32 @@ try {
 }
 
 async function contestant(root: string): Promise<Contestant> {
-  const directory = mkdtempSync(join(processes.directory, 'embedded-'));
-  const child = fork(fileURLToPath(new URL('./embedded.js', import.meta.url)), [root, directory]);
-  processes.add(child);
-  await once(child, 'message');
-  const embedded = async (durationMs: number): Promise<number> => {
-    child.send(durationMs);
-    const [perSecond] = (await once(child, 'message')) as [number];
-    return perSecond;
-  };
-  return { root, cluster: await startPaxmesh(processes, 'embedded', { root }), embedded };
+  const cluster = await startPaxmesh(processes, 'embedded', { root });
+  return { root, cluster, apps: await Apps.start(processes, root) };
 }
 
-async function measure({ root, cluster, embedded }: Contestant, durationMs: number): Promise<Figures> {
+async function measure({ root, cluster, apps }: Contestant, durationMs: number): Promise<Figures> {
   const { start, memory } = await measureStart(root);
   const one = await commits(cluster, 1, durationMs);
   const many = await commits(cluster, 64, durationMs);
+  const lone = await apps.run({ work: 'commit', callers: 1, durationMs });
+  const fifty = await apps.run({ work: 'commit', callers: 1, durationMs, everyMs: 20 });
+  const thousand = await apps.run({ work: 'commit', callers: 1000, durationMs });
+  const customers = await apps.run({ work: 'count', callers: 4, durationMs });
+  const orders = await apps.run({ work: 'order', callers: 3, durationMs, everyMs: 300 });
   return {
     start,
     memory,
     one: one.perSecond,
     many: many.perSecond,
     cpu: many.cpu,
-    embedded: await embedded(durationMs),
+    lone: lone.perSecond,
+    loneCpu: lone.cpuMs,
+    fiftyCpu: fifty.cpuMs,
+    thousand: thousand.perSecond,
+    customers: customers.perSecond,
+    orderCpu: orders.cpuMs,
+    orderMs: orders.latencyMs,
   };
 }
 
@@ -115,7 +122,7 @@ async function commits(cluster: Cluster, connections: number, durationMs: number
     status: 201,
   });
   if (failures > 0) throw new Error(`${failures} proposals failed`);
-  return { perSecond, cpu: ((cpuMs(cluster.children) - before) / count) * 10 };
+  return { perSecond, cpu: (cpuMs(cluster.children) - before) / count };
 }
 
 /** Starts a node with an empty store. */
@@ -138,7 +145,7 @@ function report(rounds: readonly { readonly ours: Figures; readonly theirs: Figu
   print(
     `medians of ${rounds.length} round${rounds.length === 1 ? '' : 's'}; ratios with the smallest and the largest one\n`,
   );
-  print(`${' '.repeat(48)}${'this'.padStart(8)}${'other'.padStart(8)}   ratio`);
+  print(`${' '.repeat(50)}${'this'.padStart(8)}${'other'.padStart(8)}   ratio`);
   for (const [key, { name, better, digits }] of Object.entries(FIGURES)) {
     const figure = key as keyof Figures;
     const ratios = rounds.map(({ ours, theirs }) => ours[figure] / theirs[figure]).sort((a, b) => a - b);
@@ -151,7 +158,7 @@ function report(rounds: readonly { readonly ours: Figures; readonly theirs: Figu
         .padStart(8),
     );
     const spread = `(${least.toFixed(2)} to ${most.toFixed(2)})`;
-    print(`${name.padEnd(48)}${ours}${theirs}   ${median(ratios).toFixed(2)} ${spread}${verdict}`);
+    print(`${name.padEnd(50)}${ours}${theirs}   ${median(ratios).toFixed(2)} ${spread}${verdict}`);
   }
 }
 
