@@ -17,7 +17,7 @@ const FRESH_MS: Millis = 2000;
 const STATUS_MICROS = 50;
 const POLL_MS = 100;
 
-interface Host {
+interface Uses {
   readonly clock: Clock;
   readonly budget: WorkBudget;
   readonly leaseMs: Millis;
@@ -37,14 +37,14 @@ interface Carrier {
 }
 
 export class Carriers {
-  readonly #host: Host;
+  readonly #node: Uses;
   /** Each change of a group's places makes a new key. */
   readonly #known = new WeakMap<AddedGroup, { readonly node: NodeId; readonly at: Millis }>();
   readonly #searches = new WeakMap<AddedGroup, Promise<Carrier | null>>();
   #index: readonly [of: readonly AddedGroup[], byName: ReadonlyMap<string, AddedGroup>] = [[], new Map()];
 
-  constructor(host: Host) {
-    this.#host = host;
+  constructor(node: Uses) {
+    this.#node = node;
   }
 
   /** The names of all groups of the cluster, in the order in which they were added. */
@@ -54,14 +54,14 @@ export class Carriers {
 
   /** Whether the group exists, and only other nodes can answer for it. */
   isElsewhere(name: string): boolean {
-    return this.#host.group(name) === undefined && this.#byName.has(name);
+    return this.#node.group(name) === undefined && this.#byName.has(name);
   }
 
   /** Returns the node to ask: the master, if it's well. Throws group-not-found, catching-up, no-quorum. */
   async find(name: string): Promise<NodeId> {
     const group = this.#listed(name);
     const known = this.#known.get(group);
-    const { clock, main } = this.#host;
+    const { clock, main } = this.#node;
     if (known !== undefined && main().parts.tracker.stays(known.node)) {
       if (clock.now() - known.at >= FRESH_MS) void this.#search(group);
       return known.node;
@@ -91,7 +91,7 @@ export class Carriers {
 
   /** Returns the status of a group as this node sees it, or else as a carrier does. Throws group-not-found, catching-up. */
   async status(name: string): Promise<GroupStatus> {
-    const own = this.#host.group(name);
+    const own = this.#node.group(name);
     if (own !== undefined) return own.status();
     const group = this.#listed(name);
     const carrier = await this.#search(group);
@@ -101,8 +101,8 @@ export class Carriers {
   }
 
   /** Returns the status when the group has the voters that it should have, or after half of the time limit. */
-  async untilMoved(name: string, { timeoutMs = this.#host.timeoutMs }: TimeoutOptions): Promise<GroupStatus> {
-    const { clock } = this.#host;
+  async untilMoved(name: string, { timeoutMs = this.#node.timeoutMs }: TimeoutOptions): Promise<GroupStatus> {
+    const { clock } = this.#node;
     const voters = (members: readonly MemberView[]) =>
       String(members.flatMap(({ id, role }) => (role === 'voter' ? id : [])).sort());
     for (const until = clock.now() + timeoutMs / 2; ; await sleep(clock, POLL_MS)) {
@@ -114,7 +114,7 @@ export class Carriers {
 
   /** Returns the status of several groups, and leaves out those that don't exist. */
   async statuses(names: readonly string[]): Promise<readonly GroupStatus[]> {
-    const { budget, group } = this.#host;
+    const { budget, group } = this.#node;
     const statuses: Promise<GroupStatus>[] = [];
     for (const name of names) {
       if (budget.isOver) await budget.next();
@@ -140,7 +140,7 @@ export class Carriers {
   }
 
   #membersOf(group: AddedGroup): readonly MemberView[] {
-    const { tracker } = this.#host.main().parts;
+    const { tracker } = this.#node.main().parts;
     return (group.places ?? tracker.current.members).map(({ id, role }) => {
       // A server that was removed keeps its place until another one has it.
       const { url = '' } = memberOf(tracker.current, id) ?? {};
@@ -149,7 +149,7 @@ export class Carriers {
   }
 
   #outline(group: AddedGroup): GroupStatus {
-    const { main, leaseMs } = this.#host;
+    const { main, leaseMs } = this.#node;
     const { machines, store } = main().status();
     const members = this.#membersOf(group);
     return {
@@ -169,7 +169,7 @@ export class Carriers {
   }
 
   async #best(group: AddedGroup): Promise<Carrier | null> {
-    const { cluster, clock, main } = this.#host;
+    const { cluster, clock, main } = this.#node;
     const reports = await cluster.reportsOf(group.id, this.#membersOf(group));
     const rankOf = ({ node, report: { checks, master } }: Carrier): number =>
       (checks.every(({ ok }) => ok) ? 4 : 0) + (main().parts.tracker.stays(node) ? 2 : 0) + Number(master.self);
@@ -184,14 +184,14 @@ export class Carriers {
 
   #listed(name: string): AddedGroup {
     const group = this.#byName.get(name);
-    if (group === undefined) throw this.#host.missing(name);
+    if (group === undefined) throw this.#node.missing(name);
     return group;
   }
 
   /** Empty until this node has caught up, because groups may have been removed while it was down. */
   get #byName(): ReadonlyMap<string, AddedGroup> {
-    const { added } = this.#host.main().parts.replicated.groups.list;
-    if (this.#index[0] !== added && this.#host.isCaughtUp())
+    const { added } = this.#node.main().parts.replicated.groups.list;
+    if (this.#index[0] !== added && this.#node.isCaughtUp())
       this.#index = [added, new Map(added.map((group) => [group.name, group]))];
     return this.#index[1];
   }

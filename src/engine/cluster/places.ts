@@ -33,7 +33,7 @@ const COPIES_SHARE = 1 / 2;
 export type Voters = number | readonly NodeId[];
 
 /** What this part needs of its node. */
-export interface PlacesHost {
+export interface PlacesUses {
   /** The node whose groups this process has. That of a guest is its host. */
   readonly self: NodeId;
   readonly clock: Clock;
@@ -45,15 +45,15 @@ export interface PlacesHost {
 }
 
 export class Places {
-  readonly #host: PlacesHost;
+  readonly #node: PlacesUses;
   /** The groups that this new server is waiting for, or null if it has all. */
   #copying: readonly PlacedGroup[] | null = null;
   /** The places of the groups that this node is adding, so that requests at the same time get different servers. */
   readonly #adding = new Set<readonly Place[]>();
   #closed = false;
 
-  constructor(host: PlacesHost) {
-    this.#host = host;
+  constructor(node: PlacesUses) {
+    this.#node = node;
   }
 
   close(): void {
@@ -132,7 +132,7 @@ export class Places {
 
   /** Computes the change again if another one came first. */
   async #change(id: GroupId, timeoutMs: Millis, changeOf: (group: AddedGroup) => PlacesChange): Promise<void> {
-    const { clock } = this.#host;
+    const { clock } = this.#node;
     for (const until = clock.now() + timeoutMs; ; ) {
       const group = this.#find(id);
       if (group === undefined) throw new PaxmeshError('group-not-found', 'the group was removed');
@@ -149,7 +149,7 @@ export class Places {
 
   /** Returns the machines that a group has used. Its own nodes know them before `main` does. */
   #machinesOf({ id, machines }: AddedGroup): readonly MachineVersion[] {
-    const used = this.#host.groups.get(id)?.parts.replicated.metadata.versions ?? [];
+    const used = this.#node.groups.get(id)?.parts.replicated.metadata.versions ?? [];
     const isListed = (name: string, version: number) => machines.some((m) => m.name === name && m.version >= version);
     const newer = [...used].filter((each) => !isListed(...each)).map(([name, version]) => ({ name, version }));
     return newer.length === 0 ? machines : [...machines, ...newer];
@@ -161,7 +161,7 @@ export class Places {
     const wanted = (): Membership => {
       const [group, main] = [this.#find(id), this.#main.tracker.current];
       if (group === undefined || !isPlaced(group)) return main;
-      const current = this.#host.groups.get(id)?.parts.tracker.current ?? main;
+      const current = this.#node.groups.get(id)?.parts.tracker.current ?? main;
       if (last?.of[0] !== group || last.of[1] !== main || last.of[2] !== current)
         last = { of: [group, main, current], wanted: wantedMembers(group, main, current) };
       return last.wanted;
@@ -174,7 +174,7 @@ export class Places {
       members: wanted,
       isPlaced: () => this.#find(id)?.places != null,
       addressOf: (node) => this.#addressOf(node),
-      change: (before, after, timeoutMs = this.#host.timeoutMs) =>
+      change: (before, after, timeoutMs = this.#node.timeoutMs) =>
         this.#change(id, timeoutMs, (group) => this.#changedBy(group, placesOf(before), placesOf(after))),
       hasNews: () => this.#newsOf(id) !== null,
       report: () => {
@@ -182,7 +182,7 @@ export class Places {
         if (news === null) return;
         isReporting = true;
         // If it fails, it's still news at the next look.
-        this.#propose(news, this.#host.timeoutMs).then(over, over);
+        this.#propose(news, this.#node.timeoutMs).then(over, over);
       },
     };
   }
@@ -202,7 +202,7 @@ export class Places {
 
   /** Returns the command that tells `main` what it doesn't know about a group on this node, or null. */
   #newsOf(id: GroupId): GroupsCommand | null {
-    const [group, own] = [this.#find(id), this.#host.groups.get(id)];
+    const [group, own] = [this.#find(id), this.#node.groups.get(id)];
     if (group === undefined || own === undefined || !isPlaced(group)) return null;
     const machines = this.#machinesOf(group);
     if (machines !== group.machines) return { op: 'use', id, machines };
@@ -215,12 +215,12 @@ export class Places {
 
   /** Whether this server has a place in a group that isn't on all servers. */
   get hasAny(): boolean {
-    return this.#placed.some(({ places }) => idsOf(places).includes(this.#host.self));
+    return this.#placed.some(({ places }) => idsOf(places).includes(this.#node.self));
   }
 
   /** Whether no group needs this server for a move, or would lose its majority when another server could take over. */
   get mayStop(): boolean {
-    const { self, groups } = this.#host;
+    const { self, groups } = this.#node;
     let planner: Planner | null = null;
     return this.#placed.every((group) => {
       const own = groups.get(group.id);
@@ -242,7 +242,7 @@ export class Places {
    * `isNew`: the store was empty at the start.
    */
   async standBy(isNew: boolean): Promise<void> {
-    const { self, clock, groups, memory } = this.#host;
+    const { self, clock, groups, memory } = this.#node;
     const member = memberOf(this.#main.tracker.current, self);
     const own = () => this.#placed.filter(({ places }) => idsOf(places, 'standby').includes(self));
     // It may have been restarted before it had all.
@@ -280,7 +280,7 @@ export class Places {
   }
 
   get #main(): Group['parts'] {
-    return this.#host.main().parts;
+    return this.#node.main().parts;
   }
 
   get #placed(): readonly PlacedGroup[] {
@@ -291,7 +291,7 @@ export class Places {
     return this.#main.replicated.groups.find(id);
   }
 
-  #propose(command: GroupsCommand, timeoutMs = this.#host.timeoutMs): Promise<Committed> {
+  #propose(command: GroupsCommand, timeoutMs = this.#node.timeoutMs): Promise<Committed> {
     return this.#main.proposals.submitSystem(GROUPS, jsonDraft(command), timeoutMs);
   }
 }

@@ -15,7 +15,7 @@ const LOOK_MS: Millis = 10_000;
 /** More uses in this time have no effect. */
 const REPEAT_MS: Millis = 500;
 
-interface Host {
+interface Uses {
   readonly self: NodeId;
   /** The node whose guest this one is. It decides for all processes of the server. */
   readonly host: NodeId | undefined;
@@ -26,22 +26,22 @@ interface Host {
 }
 
 export class Readers {
-  readonly #host: Host;
+  readonly #node: Uses;
   readonly #startedAt: Millis;
   readonly #usedAt = new Map<string, Millis>();
   readonly #proposing = new Set<GroupId>();
   #timer: Timer | null = null;
   #closed = false;
 
-  constructor(host: Host) {
-    this.#host = host;
-    this.#startedAt = host.clock.now();
-    host.calls.serve<string>(SERVICE, (name) => this.use(name));
+  constructor(node: Uses) {
+    this.#node = node;
+    this.#startedAt = node.clock.now();
+    node.calls.serve<string>(SERVICE, (name) => this.use(name));
   }
 
   /** Must be called again and again while the app needs the group, which also repeats whatever has failed. */
   use(name: string): void {
-    const { self, host, clock, calls } = this.#host;
+    const { self, host, clock, calls } = this.#node;
     if (clock.now() - (this.#usedAt.get(name) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
     const group = this.#groups.find((added) => added.name === name);
     if (group === undefined) return;
@@ -53,7 +53,7 @@ export class Readers {
 
   /** Called when the list in `main` may have changed. */
   changed(): void {
-    if (!this.#closed) this.#timer ??= this.#host.clock.after(LOOK_MS, () => this.#look());
+    if (!this.#closed) this.#timer ??= this.#node.clock.after(LOOK_MS, () => this.#look());
   }
 
   close(): void {
@@ -62,7 +62,7 @@ export class Readers {
   }
 
   #look(): void {
-    const { self, clock } = this.#host;
+    const { self, clock } = this.#node;
     const read = this.#groups.filter(({ readers }) => readers?.includes(self));
     for (const group of read) {
       if (clock.now() - (this.#usedAt.get(group.name) ?? this.#startedAt) >= UNUSED_MS) this.#propose(group, false);
@@ -72,7 +72,7 @@ export class Readers {
   }
 
   #propose({ id }: AddedGroup, reads: boolean): void {
-    const { self: node, main, timeoutMs } = this.#host;
+    const { self: node, main, timeoutMs } = this.#node;
     if (this.#proposing.has(id)) return;
     this.#proposing.add(id);
     const done = () => this.#proposing.delete(id);
@@ -81,6 +81,6 @@ export class Readers {
   }
 
   get #groups(): readonly AddedGroup[] {
-    return this.#host.main().parts.replicated.groups.list.added;
+    return this.#node.main().parts.replicated.groups.list.added;
   }
 }
