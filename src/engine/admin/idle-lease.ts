@@ -64,14 +64,13 @@ export class IdleLease {
   }
 
   promised({ id, store }: PeerHello, { renewal, startedAtMs }: Omit<LeaseExtended, 'type'>): void {
-    const { clock, lease, loop, tracker } = this.#group;
+    const { clock, lease, tracker } = this.#group;
     const { request, missing } = this.#asked ?? {};
     if (request?.renewal !== renewal || request.startedAtMs !== startedAtMs || missing === undefined) return;
     if (!mayVote(tracker.current, id, store) || !missing.delete(id)) return;
     tracker.promisedLease(id, request.open - 1, clock.now());
     if (missing.size > 0) return;
     lease.extended(renewal, startedAtMs);
-    loop.wake();
   }
 
   /** The open instance, or null if a value is being chosen or applied there, because it might change the voters. */
