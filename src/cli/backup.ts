@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { open as openFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
-import { type ArchiveHeader, checkArchive } from '../state/snapshot/archive.js';
+import { type ArchiveHeader, checkDownload } from '../state/snapshot/archive.js';
 import { sync, syncDirectory } from '../store/segments/durable-directory.js';
 import { CLIENT_OPTIONS, type Client, parseCall } from './client.js';
 import { type Command, CommandFailed, print } from './command.js';
@@ -83,7 +83,7 @@ async function receive(client: Client, write: (piece: Uint8Array) => Promise<voi
       yield piece;
     }
   })();
-  return checkArchive(written).catch((error: Error) => {
+  return checkDownload(written).catch((error: Error) => {
     throw isBegun ? new CommandFailed(`the backup is incomplete: ${error.message}${note}`) : error;
   });
 }

@@ -3,6 +3,7 @@ import type { ClusterNode, GroupStatus, MemberView, NodeStatus, ReadyCheck } fro
 import { CLIENT_OPTIONS, type Client, missingIn, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed, milliseconds, print } from './command.js';
 import { memberLine } from './member-line.js';
+import { upgradeLines } from './upgrade-lines.js';
 
 const LOOK_MS = 500;
 
@@ -53,6 +54,7 @@ immediately if this node cannot serve anyway.`,
       for (const member of members) print(memberLine(member) + problemOf(member, group, nodes));
     }
     print(stateLine(nodes));
+    for (const line of upgradeLines(nodes)) print(line);
   },
 };
 

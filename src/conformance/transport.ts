@@ -22,7 +22,7 @@ export interface TransportWorld {
   end(): Promise<void>;
 }
 
-export const CAPABILITIES: PeerCapabilities = { valueBytesMax: 1024 * 1024, featureLevel: 1 };
+export const CAPABILITIES: PeerCapabilities = { valueBytesMax: 1024 * 1024 };
 
 interface Received {
   readonly from: NodeId;

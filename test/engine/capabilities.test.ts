@@ -9,40 +9,30 @@ function of(ownLimit: number, voters: readonly string[]): { capabilities: Member
   const members = voters.map((id) => ({ id, url: `http://${id}`, role: 'voter' as const, store: `of ${id}` }));
   const membership: Membership = { gid: 'g', version: 0, members };
   const tracker = new PeerTracker('a', 'main', 'of a', membership, {} as Transport);
-  return { capabilities: new MemberCapabilities(tracker, { valueBytesMax: ownLimit, featureLevel: 2 }), tracker };
+  return { capabilities: new MemberCapabilities(tracker, { valueBytesMax: ownLimit }), tracker };
 }
 
 describe('the capabilities of the members', () => {
   test('limit a value to what a majority of the voters takes', () => {
     const { capabilities } = of(20, ['a', 'b', 'c']);
     assert.equal(capabilities.valueBytesMax, 20, 'nobody is connected');
-    capabilities.connected('b', { valueBytesMax: 1, featureLevel: 2 });
+    capabilities.connected('b', { valueBytesMax: 1 });
     assert.equal(capabilities.valueBytesMax, 1, 'c has never been connected');
-    capabilities.connected('c', { valueBytesMax: 30, featureLevel: 2 });
+    capabilities.connected('c', { valueBytesMax: 30 });
     assert.equal(capabilities.valueBytesMax, 20);
   });
 
   test('never allow more than the limit of this node', () => {
     const { capabilities } = of(1, ['a', 'b', 'c']);
-    for (const id of ['b', 'c']) capabilities.connected(id, { valueBytesMax: 20, featureLevel: 2 });
+    for (const id of ['b', 'c']) capabilities.connected(id, { valueBytesMax: 20 });
     assert.equal(capabilities.valueBytesMax, 1);
   });
 
   test('follow the membership', () => {
     const { capabilities, tracker } = of(20, ['a', 'b', 'c']);
-    capabilities.connected('b', { valueBytesMax: 1, featureLevel: 2 });
+    capabilities.connected('b', { valueBytesMax: 1 });
     assert.equal(capabilities.valueBytesMax, 1);
     tracker.changed({ gid: 'g', version: 5, members: tracker.current.members.slice(0, 1) });
     assert.equal(capabilities.valueBytesMax, 20);
-  });
-
-  test('allow the feature level that every member supports', () => {
-    const { capabilities } = of(20, ['a', 'b', 'c']);
-    capabilities.connected('b', { valueBytesMax: 20, featureLevel: 3 });
-    assert.equal(capabilities.featureLevel, null, 'c has never been connected');
-    capabilities.connected('c', { valueBytesMax: 20, featureLevel: 1 });
-    assert.equal(capabilities.featureLevel, 1);
-    capabilities.connected('c', { valueBytesMax: 20, featureLevel: 4 });
-    assert.equal(capabilities.featureLevel, 2);
   });
 });

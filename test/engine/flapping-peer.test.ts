@@ -9,7 +9,7 @@ test('a peer that comes and goes all the time is worth one warning, and a restar
   });
   const restart = (id: string, times: number) => {
     for (let count = 0; count < times; count++) {
-      hear.connected({ id, store: 's' }, { valueBytesMax: 1000, featureLevel: 1 });
+      hear.connected({ id, store: 's' }, { valueBytesMax: 1000 });
       hear.disconnected({ id, store: 's' });
     }
   };

@@ -1,25 +1,45 @@
 // Opens what released versions wrote. If you change a format, keep reading the one of the last release.
+import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
-import { fileURLToPath } from 'node:url';
-import { gunzipSync } from 'node:zlib';
+import { crc32, gunzipSync } from 'node:zlib';
 import { loadConfig } from '../../src/node/config/config.js';
 import { restoreStore } from '../../src/node/restore-store.js';
+import { PROTOCOLS } from '../../src/state/format/protocol.js';
+import { createStore } from '../../src/store/open-store.js';
+import { SEGMENT_HEADER_BYTES, segmentFile } from '../../src/store/segments/segment.js';
 import { host } from '../embed/hosts.js';
+import { releases, SAMPLES } from './builds.js';
 import { check, count } from './sample.js';
 
-const SAMPLES = fileURLToPath(new URL('test/formats/', import.meta.resolve('#package.json')));
-const releases = (await readdir(SAMPLES, { withFileTypes: true })).filter((entry) => entry.isDirectory());
 let directory = '';
 before(async () => {
   directory = await mkdtemp(join(tmpdir(), 'paxmesh-formats-'));
 });
 after(() => rm(directory, { recursive: true, force: true }));
 
-for (const { name: release } of releases) {
+test('leaves a store alone whose files have a later protocol', async () => {
+  const folder = join(directory, 'later');
+  const openAndClose = async () => {
+    const store = await createStore(`embedded:${folder}`, { node: 'a' });
+    await store.open().finally(() => store.close());
+  };
+  await openAndClose();
+  const file = join(folder, segmentFile(1));
+  const bytes = await readFile(file);
+  bytes.writeUInt32BE(PROTOCOLS.newest + 1, 'paxmesh log\n'.length);
+  bytes.writeUInt32BE(crc32(bytes.subarray(0, SEGMENT_HEADER_BYTES - 4)), SEGMENT_HEADER_BYTES - 4);
+  await writeFile(file, bytes);
+  const files = await readdir(folder);
+  await assert.rejects(openAndClose(), /has switched to protocol .* upgrade this node/);
+  assert.deepEqual(await readdir(folder), files);
+  assert.ok(bytes.equals(await readFile(file)));
+});
+
+for (const release of releases()) {
   test(`opens a store of version ${release}`, async () => {
     const from = join(SAMPLES, release, 'store');
     const store = join(directory, release);

@@ -29,7 +29,7 @@ function encode(entries: readonly FrameEntry[], secret: typeof key | null = null
 
 /** A frame around a body that an attacker made: the checksum is right. */
 function withChecksum(body: readonly number[], count = 1): Buffer {
-  const frame = Buffer.concat([Buffer.from([1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, count, ...body]), Buffer.alloc(4)]);
+  const frame = Buffer.concat([Buffer.from([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, count, ...body]), Buffer.alloc(4)]);
   frame.writeUInt32BE(crc32(frame.subarray(0, -4)), frame.length - 4);
   return frame;
 }

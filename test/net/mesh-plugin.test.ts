@@ -48,6 +48,8 @@ describe('the mesh plugin', () => {
       secrets: [],
       gid: () => null,
       capabilities: CAPABILITIES,
+      build: { version: '0.1.0', oldest: 1, newest: 1 },
+      protocol: () => 1,
       frameBytesMax: FRAME_BYTES_MAX,
       bufferBytesMax: BUFFER_BYTES,
       trace: (note) => notes.push(note),

@@ -313,9 +313,21 @@ describe('the mesh', () => {
     assert.deepEqual(b.heard.events, ['connected a']);
   });
 
+  test('a link to an old node ends when the cluster switches, and both learn why, whatever their names', async () => {
+    const [old, next] = ['old'.repeat(20), 'new'.repeat(20)];
+    let protocol = 1;
+    const a = await start(old);
+    const b = await start(next, { build: { version: '0.2.0', oldest: 1, newest: 2 }, protocol: () => protocol });
+    introduce(a, b);
+    await linked(a, b);
+    protocol = 2;
+    const reason = `${old} has paxmesh 0.1.0 and ${next} has 0.2.0, and the cluster has switched to protocol 2; upgrade ${old}`;
+    await until('both know', () => a.transport.refusalOf(next) === reason && b.transport.refusalOf(old) === reason);
+  });
+
   test('different limits of values are logged when a peer connects', async () => {
-    const a = await start('a', { capabilities: { valueBytesMax: 20, featureLevel: 1 } });
-    const b = await start('b', { capabilities: { valueBytesMax: 1, featureLevel: 1 } });
+    const a = await start('a', { capabilities: { valueBytesMax: 20 } });
+    const b = await start('b', { capabilities: { valueBytesMax: 1 } });
     introduce(a, b);
     await linked(a, b);
     const detail = a.notes.find(({ name }) => name === 'value-limits-differ')?.facts['detail'];

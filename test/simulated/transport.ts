@@ -4,10 +4,9 @@ import type { GroupId, NodeId, StoreId } from '../../src/core/ids.js';
 import { InvariantBroken } from '../../src/core/invariant.js';
 import type { PeerMessage } from '../../src/engine/messages.js';
 import type { PeerAddress, PeerCapabilities, PeerHello, Transport, TransportListener } from '../../src/engine/ports.js';
-import { FEATURE_LEVEL } from '../../src/state/feature-level.js';
 import type { SimClock } from './clock.js';
 
-export const CAPABILITIES: PeerCapabilities = { valueBytesMax: 64 * 1024, featureLevel: FEATURE_LEVEL };
+export const CAPABILITIES: PeerCapabilities = { valueBytesMax: 64 * 1024 };
 
 export interface FrameItem {
   readonly group: GroupId;

@@ -28,7 +28,7 @@ function headerOf(...names: readonly string[]): ArchiveHeader {
     machines: ['kv'],
     stateBytes: 1,
   }));
-  return { format: 1, paxmesh: '0.0.0', node: 'a', takenAt: '2026-01-01T00:00:00.000Z', groups };
+  return { protocol: 1, paxmesh: '0.0.0', node: 'a', takenAt: '2026-01-01T00:00:00.000Z', groups };
 }
 
 async function* logOf(...pages: readonly (readonly string[])[]): AsyncGenerator<ArchivedValues> {
@@ -92,8 +92,11 @@ test('other files and unknown versions are refused by their header', async () =>
     await assert.rejects(read(bytes), (error) => error instanceof SnapshotDamaged && line.test(error.message));
   };
   await refused(headerOf(), /not a Paxmesh backup/, 'something-else');
-  await refused({ ...headerOf(), format: 2 }, /it has format 2; this version reads 1/);
-  await refused(null, /format/);
+  await refused(
+    { ...headerOf(), protocol: 2 },
+    /it has protocol 2, and this version only knows protocol 1; use paxmesh 0.0.0/,
+  );
+  await refused(null, /protocol/);
   await refused({ ...headerOf(), groups: [{ group: 'main' }] }, /does not list its groups/);
   await refused(headerOf('main', 'main'), /lists a group twice/);
   await refused(headerOf('main'), /main is missing/);

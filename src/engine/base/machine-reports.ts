@@ -1,12 +1,14 @@
-// Knows which versions of the users' machines the nodes of a group have, and decides which version the next command gets.
+// Knows which versions of the users' machines and of the protocol the nodes of a group have, and decides which are used next.
 // Silence proves nothing: a member that's away counts with its last report, which nodes store and pass on to each other.
 import type { Millis, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
+import { PAXMESH } from '../../state/format/protocol.js';
 import type { ReplicatedState } from '../../state/replicated-state.js';
 import { versionOf } from '../../state/state-machine.js';
 import { REPORT_COUNTS_MS } from '../limits.js';
 import type { KnownMachine, MachineReport } from '../messages.js';
 import type { Clock, PeerHello } from '../ports.js';
+import type { ProtocolView } from '../views.js';
 import type { PeerTracker } from './peer-tracker.js';
 
 /** The parts of the group that this one uses. */
@@ -44,6 +46,11 @@ export class MachineReports {
   }
 
   /** What this node reports. */
+  get reported(): Machines {
+    return [...this.own, { name: PAXMESH, version: this.#ownVersion(PAXMESH), isRestored: true }];
+  }
+
+  /** The users' machines on this node. */
   get own(): Machines {
     const { own, restored } = this.#group.replicated;
     return Array.from(own, ([name, machine]) => {
@@ -100,6 +107,22 @@ export class MachineReports {
     if (needed > Math.max(used, common)) return 0;
     return used === 0 ? common : Math.max(used, needed, this.#settled(machine, common));
   };
+
+  /** The protocol of the next value. Only `main` switches, because all servers are its members. */
+  get nextProtocol(): number {
+    const { replicated, ofMain } = this.#group;
+    if (ofMain !== null) return replicated.protocol;
+    return Math.max(replicated.protocol, this.nextVersion(PAXMESH, replicated.metadata.protocol, 0));
+  }
+
+  get protocolView(): ProtocolView {
+    const { protocol: used, protocols } = this.#group.replicated;
+    const { newest } = protocols;
+    const waitsFor = this.without(PAXMESH, newest);
+    if (used >= newest || waitsFor.length > 0) return { used, newest, waitsFor, switchInMs: null };
+    const ends = this.#recent.flatMap(({ machines, until }) => (versionIn(machines, PAXMESH) < newest ? until : []));
+    return { used, newest, waitsFor, switchInMs: Math.max(0, Math.floor(Math.max(...ends) - this.#group.clock.now())) };
+  }
 
   /** Returns the version of a machine on a server, 0 if it's missing there, or null if the server has not reported. */
   versionOn(id: NodeId, machine: string): number | null {
@@ -163,11 +186,12 @@ export class MachineReports {
   /** Called when no node has these machines any longer. */
   #replaced(machines: Machines): void {
     const now = this.#group.clock.now();
-    if (this.own.every(({ name, version }) => versionIn(machines, name) >= version)) return;
+    if (this.reported.every(({ name, version }) => versionIn(machines, name) >= version)) return;
     this.#recent = [...this.#recent.filter(({ until }) => now < until), { machines, until: now + this.#group.pauseMs }];
   }
 
   #ownVersion(name: string): number {
+    if (name === PAXMESH) return this.#group.replicated.protocols.newest;
     const machine = this.#group.replicated.own.get(name);
     return machine === undefined ? 0 : versionOf(machine);
   }

@@ -7,6 +7,7 @@ import type { RecordWrite } from '../../core/effects.js';
 import type { GroupId, InstanceId, NodeId, StoreId } from '../../core/ids.js';
 import { type Membership, memberOf } from '../../core/membership.js';
 import { MEMBERSHIP } from '../../state/format/batch.js';
+import { mustKnow } from '../../state/format/protocol.js';
 import { SnapshotDamaged } from '../../state/format/sections.js';
 import { readFirstRows } from '../../state/snapshot/group-snapshot.js';
 import { MAIN, nameOf } from '../../state/system/groups.js';
@@ -25,6 +26,7 @@ import {
   FIRST_MEMBERS,
   type LogRecord,
   type LogStore,
+  protocolIn,
   type StoredGroup,
   type StoreWrite,
 } from '../log-store.js';
@@ -83,6 +85,7 @@ export async function planRecovery(
 ): Promise<GroupRecovery | null> {
   const { self, storeId, from } = options;
   const variables = await store.variables(group);
+  mustKnow(protocolIn(variables));
   if (variables.has(DELETED) || variables.get(CHECKPOINT_VARIABLE) === NO_CHECKPOINT) return null;
   if (from !== undefined && !isComplete(checkpointOf(variables))) {
     throw new NotRecoverable(`group ${nameOf(group)}: its state is in the database of a machine, and cannot be copied`);

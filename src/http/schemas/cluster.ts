@@ -9,6 +9,20 @@ const GroupReport = Type.Unsafe<Static<typeof GroupStatus> & Static<typeof Check
   allOf: [{ $ref: 'GroupStatus#' }, Checks],
 });
 
+const Protocol = Type.Object(
+  {
+    used: Type.Integer({ minimum: 1, description: 'The protocol that the cluster has switched to' }),
+    newest: Type.Integer({ minimum: 1, description: 'The newest protocol that this node knows' }),
+    waitsFor: Type.Array(Type.String(), { description: 'The nodes that do not know the newest one' }),
+    switchInMs: Type.Unsafe<number | null>({
+      type: ['integer', 'null'],
+      minimum: 0,
+      description: 'Time until this node would switch the cluster to it; null if it is in use, or a node lacks it',
+    }),
+  },
+  { description: 'How far an upgrade has come. After the switch, no node can go back to an earlier protocol' },
+);
+
 export const Cluster = Type.Object(
   {
     role: Type.Unsafe<'read' | 'write' | 'admin'>({
@@ -22,6 +36,7 @@ export const Cluster = Type.Object(
         url: Type.String(),
         reachable: Type.Boolean({ description: 'Whether the node answered within a second' }),
         version: NullableString,
+        protocol: Type.Unsafe<Static<typeof Protocol> | null>({ ...Protocol, type: ['object', 'null'] }),
         uptimeMs: Type.Unsafe<number | null>({ type: ['number', 'null'], minimum: 0 }),
         eventLoopDelayMs: Type.Unsafe<number | null>({
           type: ['number', 'null'],

@@ -1,6 +1,6 @@
 // A frame: what one WebSocket message of an open link carries. Many (group, message) pairs, one sequence number.
 //
-//   version u8 | sequence u53 | count u32 | (group, message) × count | mac, or crc32 if the link has no key
+//   sequence u53 | count u32 | (group, message) × count | mac, or crc32 if the link has no key
 //
 // Either covers every byte before it, including the sequence. A frame is decoded whole or throws MalformedBytes, except
 // that messages of unknown types are skipped.
@@ -11,10 +11,8 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../../state/format/bytes
 import { MAC_BYTES, Mac } from './mac.js';
 import { type MeshMessage, NAME_BYTES_MAX, readMessage, writeMessage } from './messages.js';
 
-const FRAME_VERSION = 1;
-
-const COUNT_AT = 9;
-const HEAD_BYTES = 13;
+const COUNT_AT = 8;
+const HEAD_BYTES = 12;
 const CRC_BYTES = 4;
 
 export interface FrameEntry {
@@ -72,7 +70,6 @@ export class FrameEncoder {
 
   #begin(): void {
     this.#writer.truncate(0);
-    this.#writer.u8(FRAME_VERSION);
     this.#writer.u53(this.#sequence);
     this.#writer.u32(0);
   }
@@ -88,7 +85,6 @@ export class FrameDecoder {
   }
 
   decode(frame: Buffer): FrameEntry[] {
-    if (frame[0] !== FRAME_VERSION) throw new MalformedBytes(`frame version ${frame[0] ?? 'missing'}`);
     const end = frame.length - (this.#mac === null ? CRC_BYTES : MAC_BYTES);
     if (end < HEAD_BYTES) throw new MalformedBytes('cut short');
     if (this.#mac === null) {
@@ -96,7 +92,7 @@ export class FrameDecoder {
         throw new MalformedBytes('checksum does not match');
     } else if (!this.#mac.ends(frame)) throw new MalformedBytes('not from the peer of the handshake');
 
-    const reader = new ByteReader(frame, 1, end);
+    const reader = new ByteReader(frame, 0, end);
     const sequence = reader.u53();
     if (sequence !== this.#sequence) throw new MalformedBytes(`frame ${sequence} came when ${this.#sequence} was due`);
     const entries: FrameEntry[] = [];

@@ -17,7 +17,7 @@ const MEANINGS = {
   CONNECTIONS_MAX: ['N', 'maximum number of client connections (default: up to 20000, depending on the memory)'],
   ORIGINS: ['ORIGIN,…', 'web pages that can use the API, such as https://shop.example'],
   MACHINES: ['FILE', 'module that exports your own state machines'],
-  VERSION_PAUSE_MS: ['MS', 'how long a deploy of a new version of a machine can be taken back (default 600000)'],
+  VERSION_PAUSE_MS: ['MS', 'how long a new version of a machine or of paxmesh can be taken back (default 600000)'],
   QUOTA_PER_MINUTE: ['N', 'requests per token and minute (default: unlimited)'],
   CLUSTER_SECRET: ['SECRET', 'shared by all nodes; safer as PAXMESH_CLUSTER_SECRET'],
   TOKENS: ['LIST', 'name:role:token,…; safer as PAXMESH_TOKENS'],

@@ -5,7 +5,7 @@ import { bytesOfText, sumOfText } from './text-bytes.js';
 
 /** Writes a member that is not plain JSON, or of which only a part changes. */
 export interface MemberFormat<Value> {
-  write(former: Value, next: Value, featureLevel?: number): unknown;
+  write(former: Value, next: Value, protocol?: number): unknown;
   /** Must accept anything that `write` returns, with the same `former`. */
   read(former: Value, written: unknown): Value;
   measure(value: Value, size: Size): void;
@@ -69,41 +69,36 @@ export class RowFormat<Row extends object> {
   /** In the order in which members are numbered. */
   readonly members: readonly (keyof Row & string)[];
   readonly #formats: readonly (MemberFormat<unknown> | undefined)[];
-  /** The feature level that has brought each member. */
-  readonly #levels: readonly number[];
+  /** The protocol that has added each member. */
+  readonly #protocols: readonly number[];
 
-  /** The members of feature level 1, those that level 2 has added, and so on. Only append to them. */
-  constructor(...levels: readonly Members<Row>[]) {
-    const all = levels.flatMap((members, place) => {
-      return Object.entries(members).map(([name, format]) => ({ name, format, level: place + 1 }));
+  /** The members of protocol 1, those that protocol 2 has added, and so on. Only append to them. */
+  constructor(...added: readonly Members<Row>[]) {
+    const all = added.flatMap((members, place) => {
+      return Object.entries(members).map(([name, format]) => ({ name, format, protocol: place + 1 }));
     });
     this.members = all.map(({ name }) => name as keyof Row & string);
     this.#formats = all.map(({ format }) => (format as MemberFormat<unknown> | null) ?? undefined);
-    this.#levels = all.map(({ level }) => level);
+    this.#protocols = all.map(({ protocol }) => protocol);
   }
 
   /**
    * Returns what differs. Long texts go to `texts` if it exists, because JSON would look at each of their characters.
-   * Throws NeedsUpgrade if a member differs that nodes of this feature level don't know.
+   * Throws NeedsUpgrade if a member differs that this protocol doesn't have.
    */
-  changes(
-    former: Row,
-    next: Row,
-    texts: string[] | null = null,
-    featureLevel: number = Number.POSITIVE_INFINITY,
-  ): Changes {
+  changes(former: Row, next: Row, texts: string[] | null = null, protocol: number = Number.POSITIVE_INFINITY): Changes {
     const changes: unknown[] = [];
     const { members } = this;
-    if ((this.#levels[0] as number) > featureLevel) throw new NeedsUpgrade();
+    if ((this.#protocols[0] as number) > protocol) throw new NeedsUpgrade();
     for (let place = 0; place < members.length; place++) {
       const name = members[place] as keyof Row;
       const [before, after] = [former[name], next[name]];
       if (before === after) continue;
-      if ((this.#levels[place] as number) > featureLevel) throw new NeedsUpgrade();
+      if ((this.#protocols[place] as number) > protocol) throw new NeedsUpgrade();
       const format = this.#formats[place];
       if (texts !== null && typeof after === 'string' && after.length > LONG_TEXT) {
         changes.push(~place, texts.push(after) - 1);
-      } else changes.push(place, format === undefined ? after : format.write(before, after, featureLevel));
+      } else changes.push(place, format === undefined ? after : format.write(before, after, protocol));
     }
     return changes;
   }

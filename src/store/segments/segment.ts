@@ -3,10 +3,12 @@ import { crc32 } from 'node:zlib';
 import type { StoreId } from '../../core/ids.js';
 import { StoreUnusable } from '../../engine/errors.js';
 import { ByteReader, ByteWriter } from '../../state/format/bytes.js';
+import { tooNew } from '../../state/format/protocol.js';
 import type { Positions } from './positions.js';
 
 const MAGIC = 'paxmesh log\n';
-const VERSION = 1;
+/** The protocol that has last changed any file of a store. Older releases read it first, and then leave the store alone. */
+const PROTOCOL = 1;
 const NUMBER_DIGITS = 10;
 /** The first frame follows. */
 export const SEGMENT_HEADER_BYTES = 512;
@@ -58,7 +60,7 @@ export function numberOf(file: string, kind: 'segment' | 'index'): number | null
 export function encodeSegmentHeader({ number, identity, epoch, secret }: SegmentHeader): Buffer {
   const writer = new ByteWriter();
   writer.raw(Buffer.from(MAGIC));
-  writer.u32(VERSION);
+  writer.u32(PROTOCOL);
   writer.u53(number);
   writer.u53(epoch);
   writer.u32(secret);
@@ -74,10 +76,8 @@ export function decodeSegmentHeader(block: Buffer, number: number): SegmentHeade
   if (block.length < SEGMENT_HEADER_BYTES || block.toString('latin1', 0, MAGIC.length) !== MAGIC) return null;
   if (block.readUInt32BE(SUM_AT) !== crc32(block.subarray(0, SUM_AT))) return null;
   const reader = new ByteReader(block, MAGIC.length);
-  const version = reader.u32();
-  if (version !== VERSION) {
-    throw new StoreUnusable(`the store was written by a newer version (format ${version}): install that version`);
-  }
+  const problem = tooNew(reader.u32());
+  if (problem !== null) throw new StoreUnusable(problem);
   const found = { number: reader.u53(), epoch: reader.u53(), secret: reader.u32(), identity: reader.string() };
   return found.number === number ? found : null;
 }

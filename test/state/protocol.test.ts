@@ -16,7 +16,7 @@ interface Seat {
 const BLANK: Seat = { guest: '', hasCushion: false };
 const FORMAT = new RowFormat<Seat>({ guest: null }, { hasCushion: null });
 
-function execution(featureLevel: number, seat: Seat) {
+function execution(protocol: number, seat: Seat) {
   const tables: Tables = new Tables(() => undefined);
   const seats = new Table<Seat>(tables, { kind: 'place', format: FORMAT, blank: BLANK });
   const run = () => {
@@ -24,7 +24,7 @@ function execution(featureLevel: number, seat: Seat) {
     return { result: null };
   };
   const group = { executed: {}, admission: { refusalOf: () => null }, isDecision: () => true, failed: assert.ifError };
-  const on = { ...group, threadMs: () => 0, featureLevel, state: { tables, run, commandNames: ['seat'] } };
+  const on = { ...group, threadMs: () => 0, protocol, state: { tables, run, commandNames: ['seat'] } };
   const context = { instance: 1, timeMs: 0, wallMs: 0, changesMax: Number.POSITIVE_INFINITY };
   return { seats, running: new Execution(on as unknown as ExecutedOn, context) };
 }
@@ -38,7 +38,7 @@ const COMMAND: Command = {
   ifMaster: null,
 };
 
-test('a command that changes what older nodes do not know is refused until the group agrees on its level', () => {
+test('a command that changes what older nodes do not know is refused until the cluster has switched', () => {
   const old = execution(1, { guest: 'ada', hasCushion: true });
   const [changes, , code] = old.running.record(COMMAND)?.done ?? [];
   assert.deepEqual(changes, []);

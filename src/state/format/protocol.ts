@@ -1,0 +1,32 @@
+// The protocol is the one number for all that nodes send or store. The log of `main` switches to a new one like to a new version
+// of a user's machine (engine/base/machine-reports.ts), and the other groups follow. CONTRIBUTING.md says how to add to it.
+
+/** The protocols that a build can use. */
+export interface Protocols {
+  readonly oldest: number;
+  readonly newest: number;
+}
+
+/**
+ * A release that adds a message or a format raises `newest` by one, and sets `oldest` to the `newest` of the release before it.
+ *
+ *     1   0.1.0
+ */
+export const PROTOCOLS: Protocols = { oldest: 1, newest: 1 };
+
+/** The name under which a node reports its newest protocol, beside the versions of the users' machines. */
+export const PAXMESH = '$paxmesh';
+
+/** Returns why a build that knows protocols up to `newest` must not use data of this protocol, or null. */
+export function tooNew(protocol: number, newest = PROTOCOLS.newest): string | null {
+  if (protocol <= newest) return null;
+  return `the cluster has switched to protocol ${protocol}, and this version of paxmesh only knows protocol ${newest}; upgrade this node (the only way back is a backup from before the switch)`;
+}
+
+export class ProtocolTooNew extends Error {}
+
+/** Throws ProtocolTooNew. */
+export function mustKnow(protocol: number, newest?: number): void {
+  const problem = tooNew(protocol, newest);
+  if (problem !== null) throw new ProtocolTooNew(problem);
+}

@@ -1,0 +1,189 @@
+// Upgrades from a release with protocol 1 to one with protocol 2. test/formats/upgrade.test.ts does it with real builds.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { NodeId } from '../../src/core/ids.js';
+import { REPORT_COUNTS_MS, VERSION_PAUSE_MS } from '../../src/engine/limits.js';
+import { planRecovery } from '../../src/engine/offline/recover-group.js';
+import { Cluster, type ClusterOptions, KEEP_INSTANCES, LEASE_MS } from '../sim/cluster.js';
+
+const VALUE = { machine: 'log', encoding: 'utf8', bytes: Buffer.from('a write') } as const;
+const TOO_OLD = /the cluster has switched to protocol 2, and this version of paxmesh only knows protocol 1; upgrade/;
+
+async function servers(first: Readonly<Record<NodeId, number>> = {}, options: ClusterOptions = {}) {
+  const releases = new Map(Object.entries(first));
+  const protocols = (id: NodeId) => {
+    const newest = releases.get(id) ?? 1;
+    return { oldest: Math.max(newest - 1, 1), newest };
+  };
+  const cluster = await Cluster.start({ protocols, ...options });
+  const main = (id: NodeId) => cluster.node(id).main.parts;
+  const write = (id: NodeId) => cluster.result(cluster.group(id).proposals.submit(VALUE));
+  const restart = (id: NodeId, release: number) => {
+    cluster.kill(id);
+    releases.set(id, release);
+    return cluster.startNode(id);
+  };
+  return {
+    cluster,
+    releases,
+    write,
+    restart,
+    async deploy(ids: string, release: number): Promise<void> {
+      for (const id of ids) {
+        await restart(id, release);
+        await cluster.run(100);
+        await write(id);
+      }
+    },
+    /** Returns the protocol after a write through each of these nodes. */
+    async used(ids = 'abc'): Promise<number> {
+      for (const id of ids) await cluster.result(cluster.group(id).proposals.submit(VALUE, { route: 'local' }));
+      return Math.max(...Array.from(ids, (id) => main(id).replicated.protocol));
+    },
+    view: (id: NodeId) => main(id).reports.protocolView,
+  };
+}
+
+test('the cluster switches when all nodes have had the new release for the pause, and says when that is', async () => {
+  const { cluster, deploy, used, view } = await servers();
+  await deploy('ab', 2);
+  await cluster.run(2 * VERSION_PAUSE_MS);
+  assert.equal(await used(), 1);
+  assert.deepEqual(view('a'), { used: 1, newest: 2, waitsFor: ['c'], switchInMs: null });
+  await deploy('c', 2);
+  const leftMs = Math.min(...cluster.ids.map((id) => view(id).switchInMs ?? 0));
+  assert.ok(leftMs > VERSION_PAUSE_MS - 5000);
+  await cluster.run(leftMs - 1000);
+  assert.equal(await used(), 1);
+  await cluster.run(1000 + LEASE_MS);
+  for (const id of cluster.ids) assert.deepEqual(view(id), { used: 2, newest: 2, waitsFor: [], switchInMs: null });
+  await deploy('a', 2);
+  const told = cluster.notes.filter(({ name }) => name === 'protocol-switched').map(({ node }) => node);
+  assert.deepEqual(told.sort(), ['a', 'b', 'c']);
+});
+
+test('a node that goes back calls off the switch, and the pause begins again when it returns', async () => {
+  const { cluster, deploy, used } = await servers();
+  await deploy('abc', 2);
+  await cluster.run(VERSION_PAUSE_MS - 10_000);
+  await deploy('b', 1);
+  await cluster.run(2 * VERSION_PAUSE_MS);
+  await deploy('b', 2);
+  await cluster.run(VERSION_PAUSE_MS - 10_000);
+  assert.equal(await used(), 1);
+  await cluster.run(10_000);
+  assert.equal(await used(), 2);
+});
+
+test('an old node that is down delays the switch for an hour, and stops alone when it returns', async () => {
+  const { cluster, deploy, used, restart, write } = await servers();
+  await deploy('ab', 2);
+  cluster.kill('c');
+  await deploy('ab', 2);
+  await cluster.run(REPORT_COUNTS_MS - 10_000);
+  assert.equal(await used('ab'), 1);
+  await cluster.run(20_000);
+  assert.equal(await used('ab'), 2);
+
+  await restart('c', 1);
+  await cluster.until('c stops', () => cluster.group('c').status().halted !== null);
+  await assert.rejects(write('c'), TOO_OLD);
+  const before = cluster.sent.length;
+  await write('a');
+  await cluster.run(2 * LEASE_MS);
+  const votes = cluster.sent.slice(before).filter(({ from, message }) => from === 'c' && message.type === 'accepted');
+  assert.deepEqual(votes, [], 'it may not know the members any more');
+  await assert.rejects(restart('c', 1), TOO_OLD);
+  await deploy('c', 2);
+  assert.equal(await used(), 2);
+});
+
+test('an old node stops at a checkpoint from after the switch', async () => {
+  const { cluster, deploy, releases, write } = await servers({ a: 2, b: 2, c: 2 });
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ keepInstances: KEEP_INSTANCES, keepDays: 0 }));
+  for (let count = 0; count < 4 * KEEP_INSTANCES; count++) await write('a');
+  for (const id of 'ab') await cluster.result(cluster.group(id).checkpoints.take());
+  await cluster.until('the logs are trimmed', () => [...'ab'].every((id) => cluster.group(id).log.firstKept > 0));
+  releases.set('c', 1);
+  await cluster.wipe('c');
+  await cluster.until('c stops', () => cluster.group('c').status().halted !== null);
+  assert.match(String(cluster.group('c').status().halted), TOO_OLD);
+  assert.equal(cluster.group('c').log.applied, -1);
+  await deploy('a', 2);
+});
+
+test('an old release neither starts nor recovers a store that has switched', async () => {
+  const { cluster, restart } = await servers({ a: 2, b: 2, c: 2 });
+  await cluster.run(2000);
+  await assert.rejects(restart('c', 1), TOO_OLD);
+  cluster.kill('a');
+  const store = cluster.storeOf('a');
+  const { identity: storeId } = await store.open();
+  await assert.rejects(planRecovery(store, 'main', { self: 'a', storeId, url: null, newGid: 'new', atMs: 0 }), TOO_OLD);
+});
+
+test('a release refuses a store that has not switched to the one before it', async () => {
+  const { deploy, restart } = await servers();
+  await deploy('abc', 2);
+  await assert.rejects(restart('a', 3), /the store has protocol 1, .* needs protocol 2; run the version before it/);
+  await deploy('a', 2);
+});
+
+test('a new cluster begins with the protocol that all its founders know', async () => {
+  assert.equal(await (await servers({ a: 2, b: 2, c: 2 })).used(), 2);
+  assert.equal(await (await servers({ a: 2, b: 2, c: 1 })).used(), 1);
+});
+
+test('a group on upgraded servers, even a new one, waits for the other servers and then follows main', async () => {
+  const { cluster, deploy, used } = await servers();
+  const protocolOf = async (name: string) => {
+    const group = cluster.node('a').group(name);
+    assert.ok(group !== undefined);
+    await cluster.result(group.proposals.submit(VALUE));
+    return group.parts.replicated.metadata.protocol;
+  };
+  await deploy('ab', 2);
+  await cluster.run(LEASE_MS * 2);
+  await cluster.result(cluster.node('a').groups.add('acme', { members: ['a', 'b'] }));
+  await cluster.run(2 * VERSION_PAUSE_MS);
+  assert.equal(await protocolOf('acme'), 1);
+  await deploy('c', 2);
+  await cluster.run(VERSION_PAUSE_MS);
+  assert.equal(await used(), 2);
+  assert.equal(await protocolOf('acme'), 2);
+});
+
+test('a process without a store counts like a server', async () => {
+  const { cluster, deploy, used } = await servers();
+  await deploy('abc', 2);
+  await cluster.startGuest('a-process', 'a');
+  await cluster.run(2 * VERSION_PAUSE_MS);
+  cluster.kill('a-process');
+  await cluster.run(VERSION_PAUSE_MS - 10_000);
+  assert.equal(await used(), 1);
+  await cluster.run(10_000);
+  assert.equal(await used(), 2);
+});
+
+test("no write of an upgrade takes longer than one at the master's death", async () => {
+  const slowestWrite = async (release: number) => {
+    const { cluster, restart, write } = await servers({}, { leaseMs: 10_000 });
+    let slowest = 0;
+    const timed = async (id: NodeId) => {
+      const { now } = cluster.time;
+      await write(id);
+      slowest = Math.max(slowest, cluster.time.now - now);
+    };
+    for (const id of cluster.ids) {
+      cluster.kill(id);
+      for (const other of cluster.ids) if (other !== id) await timed(other);
+      await restart(id, release);
+      await cluster.run(30_000);
+    }
+    await cluster.run(VERSION_PAUSE_MS - 31_000);
+    for (const until = cluster.time.now + 2000; cluster.time.now < until; await cluster.run(100)) await timed('a');
+    assert.equal(cluster.node('a').main.parts.replicated.protocol, release);
+    return slowest;
+  };
+  assert.ok((await slowestWrite(2)) <= (await slowestWrite(1)));
+});
