@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
 import { REPORT_COUNTS_MS, VERSION_PAUSE_MS } from '../../src/engine/limits.js';
 import { planRecovery } from '../../src/engine/offline/recover-group.js';
+import { Halt } from '../../src/state/state-machine.js';
 import { Cluster, type ClusterOptions, KEEP_INSTANCES, LEASE_MS } from '../sim/cluster.js';
 
 const VALUE = { machine: 'log', encoding: 'utf8', bytes: Buffer.from('a write') } as const;
@@ -75,6 +76,32 @@ test('a node that goes back calls off the switch, and the pause begins again whe
   assert.equal(await used(), 2);
 });
 
+test('old nodes that bring the majority back call off a switch that is overdue', async () => {
+  const { cluster, deploy, restart, used } = await servers();
+  await deploy('abc', 2);
+  for (const id of 'bc') cluster.kill(id);
+  await cluster.run(VERSION_PAUSE_MS + LEASE_MS);
+  for (const id of 'bc') await restart(id, 1);
+  await cluster.run(2 * LEASE_MS);
+  assert.equal(await used('a'), 1);
+});
+
+test('the pause begins when the last old node leaves, because it may only be stopping for its upgrade', async () => {
+  const { cluster, deploy, used } = await servers();
+  await cluster.join('d', true);
+  await cluster.until('d is a standby', () => cluster.group('d').members.list().members.length === 4);
+  await deploy('abc', 2);
+  await cluster.run(2 * VERSION_PAUSE_MS);
+  await cluster.result(cluster.node('d').leave(3000));
+  await cluster.result(cluster.node('d').drain(3000));
+  cluster.kill('d');
+  assert.equal(cluster.group('a').members.list().members.length, 3);
+  await cluster.run(VERSION_PAUSE_MS - 10_000);
+  assert.equal(await used(), 1);
+  await cluster.run(10_000);
+  assert.equal(await used(), 2);
+});
+
 test('an old node that is down delays the switch for an hour, and stops alone when it returns', async () => {
   const { cluster, deploy, used, restart, write } = await servers();
   await deploy('ab', 2);
@@ -129,6 +156,22 @@ test('a release refuses a store that has not switched to the one before it', asy
   await deploy('a', 2);
 });
 
+test('a release accepts a store that has switched, even if a machine halts before that instance', async () => {
+  let isBroken = false;
+  const apply = () => {
+    if (isBroken) throw new Halt('the database is down');
+    return { result: null };
+  };
+  const { cluster, deploy, restart, used } = await servers({}, { machines: () => [{ name: 'fragile', apply }] });
+  await cluster.result(cluster.group('a').proposals.submit({ ...VALUE, machine: 'fragile' }));
+  await deploy('abc', 2);
+  await cluster.run(VERSION_PAUSE_MS);
+  assert.equal(await used(), 2);
+  isBroken = true;
+  await restart('a', 3);
+  assert.match(String(cluster.group('a').status().halted), /the database is down/);
+});
+
 test('a new cluster begins with the protocol that all its founders know', async () => {
   assert.equal(await (await servers({ a: 2, b: 2, c: 2 })).used(), 2);
   assert.equal(await (await servers({ a: 2, b: 2, c: 1 })).used(), 1);
@@ -163,6 +206,16 @@ test('a process without a store counts like a server', async () => {
   assert.equal(await used(), 1);
   await cluster.run(10_000);
   assert.equal(await used(), 2);
+});
+
+test('a process counts on a server whose store was down when it connected', async () => {
+  const { cluster, deploy, used } = await servers();
+  await deploy('abc', 2);
+  const startStore = await cluster.stopStore('c');
+  await cluster.startGuest('a-process', 'a');
+  startStore();
+  await cluster.run(2 * VERSION_PAUSE_MS);
+  assert.equal(await used(), 1);
 });
 
 test("no write of an upgrade takes longer than one at the master's death", async () => {

@@ -1,7 +1,7 @@
 // Knows which versions of the users' machines and of the protocol the nodes of a group have, and decides which are used next.
 // Silence proves nothing: a member that's away counts with its last report, which nodes store and pass on to each other.
 import type { Millis, NodeId } from '../../core/ids.js';
-import { memberOf } from '../../core/membership.js';
+import { type Membership, memberOf } from '../../core/membership.js';
 import { PAXMESH } from '../../state/format/protocol.js';
 import type { ReplicatedState } from '../../state/replicated-state.js';
 import { versionOf } from '../../state/state-machine.js';
@@ -30,6 +30,12 @@ interface Report extends Omit<MachineReport, 'awayMs'> {
   readonly isFirstHand: boolean;
 }
 
+/** Delays newer versions than these. */
+interface Delay {
+  readonly machines: Machines;
+  readonly until: Millis;
+}
+
 export class MachineReports {
   readonly #group: Uses;
   /** The last report of each node that has a store. */
@@ -37,7 +43,9 @@ export class MachineReports {
   /** The machines of each connected guest, or null until it reports. A guest that leaves never returns with the same id. */
   readonly #guests = new Map<NodeId, Machines | null>();
   /** What nodes had until recently. Each delays newer versions until the deploy can no longer be taken back. */
-  #recent: { readonly machines: Machines; readonly until: Millis }[] = [];
+  #recent: readonly Delay[] = [];
+  /** Nodes that have connected and not reported yet. They may have gone back, and a value can't be changed once it's proposed. */
+  readonly #awaited = new Map<NodeId, Delay>();
 
   constructor(group: Uses) {
     this.#group = group;
@@ -66,11 +74,22 @@ export class MachineReports {
     });
   }
 
-  guestConnected(id: NodeId): void {
-    this.#guests.set(id, this.#guests.get(id) ?? null);
+  connected(id: NodeId, isGuest: boolean): void {
+    const { clock, pauseMs } = this.#group;
+    this.#awaited.set(id, { machines: [], until: clock.now() + pauseMs });
+    if (isGuest) this.#guests.set(id, this.#guests.get(id) ?? null);
+  }
+
+  /** Called before the members change. A node that leaves may only be stopping for its deploy. */
+  membersChanging(next: Membership): void {
+    for (const report of this.#reports.values()) {
+      const leaves = this.#isMember(report.id) && memberOf(next, report.id) === undefined;
+      if (leaves) this.#replaced(report.machines, this.#awayMs(report));
+    }
   }
 
   disconnected(id: NodeId): void {
+    this.#awaited.delete(id);
     const report = this.#reports.get(id);
     if (report !== undefined) report.seenAt = this.#group.clock.now();
     const machines = this.#guests.get(id);
@@ -79,6 +98,7 @@ export class MachineReports {
   }
 
   heard({ id, store }: PeerHello, epoch: number, machines: Machines): void {
+    this.#awaited.delete(id);
     if (this.#guests.has(id)) this.#guests.set(id, machines);
     else this.#set({ id, store, epoch, machines, seenAt: this.#group.clock.now(), isFirstHand: true });
   }
@@ -120,7 +140,7 @@ export class MachineReports {
     const { newest } = protocols;
     const waitsFor = this.without(PAXMESH, newest);
     if (used >= newest || waitsFor.length > 0) return { used, newest, waitsFor, switchInMs: null };
-    const ends = this.#recent.flatMap(({ machines, until }) => (versionIn(machines, PAXMESH) < newest ? until : []));
+    const ends = this.#delays.flatMap(({ machines, until }) => (versionIn(machines, PAXMESH) < newest ? until : []));
     return { used, newest, waitsFor, switchInMs: Math.max(0, Math.floor(Math.max(...ends) - this.#group.clock.now())) };
   }
 
@@ -154,8 +174,13 @@ export class MachineReports {
     const now = this.#group.clock.now();
     return Math.min(
       common,
-      ...this.#recent.flatMap(({ machines, until }) => (now < until ? versionIn(machines, machine) : [])),
+      ...this.#delays.flatMap(({ machines, until }) => (now < until ? versionIn(machines, machine) : [])),
     );
+  }
+
+  /** Only `main` waits for reports, because a node that lacks another group never sends one for it. */
+  get #delays(): readonly Delay[] {
+    return [...this.#recent, ...(this.#group.ofMain ?? this).#awaited.values()];
   }
 
   /** Returns the version of a machine on each node that counts, or 0 where it's missing. */
@@ -183,11 +208,12 @@ export class MachineReports {
     }
   }
 
-  /** Called when no node has these machines any longer. */
-  #replaced(machines: Machines): void {
+  /** Called when no node has had these machines for `sinceMs`. */
+  #replaced(machines: Machines, sinceMs: Millis = 0): void {
     const now = this.#group.clock.now();
     if (this.reported.every(({ name, version }) => versionIn(machines, name) >= version)) return;
-    this.#recent = [...this.#recent.filter(({ until }) => now < until), { machines, until: now + this.#group.pauseMs }];
+    const delay = { machines, until: now - sinceMs + this.#group.pauseMs };
+    this.#recent = [...this.#recent, delay].filter(({ until }) => now < until);
   }
 
   #ownVersion(name: string): number {
