@@ -37,6 +37,7 @@ declare module 'fastify' {
 }
 
 const NO_TOKENS = 'this app has no tokens yet; set its option tokens, or insecure: true if it checks requests itself';
+const KEY_IN_COOKIES = new RegExp(`(?:^|; )${KEY_COOKIE}=([\\w-]+)`);
 const RANK: Readonly<Record<TokenRole, number>> = { read: 1, write: 2, admin: 3 };
 
 /** Has the tokens that were created later. */
@@ -67,7 +68,7 @@ export function tokenCheck(
     if (!caller && tokens.length === 0) return null;
     const needed = roleOf(request);
     if (needed === 'open') return null;
-    // The other node may have checked another route, because it reads an unusual address differently.
+    // The other node may run a version in which this route needs another role.
     if (caller) return roleRefusal(caller.role, needed);
     try {
       const held = authorized(tokens, app.node, request, needed);
@@ -144,13 +145,13 @@ function roleOf(request: FastifyRequest): TokenRole | 'open' {
 
 /**
  * Returns the caller's token as a header. A browser cannot set headers on a WebSocket, so it sends its token as a subprotocol next
- * to `paxmesh`. The dashboard of an app without tokens sends the name of a cookie in place of the part that is in there.
+ * to `paxmesh`. The dashboard of an app without tokens sends the name of a cookie in place of the secret that is in there.
  */
 export function authorizationOf({ ws, headers }: FastifyRequest): string | undefined {
   const [, token] = /(?:^|, *)paxmesh\.bearer\.([\w-]+)/.exec((ws && headers['sec-websocket-protocol']) || '') ?? [];
   const { authorization = token && `Bearer ${Buffer.from(token, 'base64url')}` } = headers;
-  const [, part] = new RegExp(`(?:^|; )${KEY_COOKIE}=([\\w-]+)`).exec(headers.cookie ?? '') ?? [];
-  return part === undefined ? authorization : authorization?.replace(`${KEY_COOKIE}=`, part);
+  const [, secret] = KEY_IN_COOKIES.exec(headers.cookie ?? '') ?? [];
+  return secret === undefined ? authorization : authorization?.replace(`${KEY_COOKIE}=`, secret);
 }
 
 /** Compares the token with all tokens from the settings in constant time. */

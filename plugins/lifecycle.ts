@@ -60,7 +60,7 @@ export default fp(
   async (app) => {
     const lifecycle = new Lifecycle();
     app.decorate('lifecycle', lifecycle);
-    /** Requests inside this process need no connection, and the server of a host app has closed its own. */
+    /** Requests inside this process need no connection, and the server of an embedding app has closed its own. */
     let hasClients = false;
     app.addHook('onRequest', (request, reply, done) => {
       hasClients ||= app.server.listening && request.raw.socket instanceof Socket;

@@ -1,5 +1,5 @@
-// Logs the method, path, status, time and trace of each response at `debug`, but always logs a 500. Never logs query
-// strings and headers, because they may contain secrets.
+// Logs the method, path, status, time and trace of each response at `debug`. Never logs query strings and headers, because
+// they may contain secrets.
 import type { FastifyRequest } from 'fastify';
 import fp from 'fastify-plugin';
 
@@ -11,22 +11,11 @@ export function traceOf({ headers }: FastifyRequest): { trace_id?: string; span_
 
 export default fp(
   async (app) => {
-    const verbose = app.log.level === 'debug' || app.log.level === 'trace';
-    app.addHook('onResponse', (request, reply, done) => {
-      if (verbose || reply.statusCode === 500) {
-        const path = request.originalUrl.split('?', 1)[0];
-        const level = reply.statusCode === 500 ? 'warn' : 'debug';
-        request.log[level](
-          {
-            method: request.method,
-            path,
-            status: reply.statusCode,
-            ms: Math.round(reply.elapsedTime),
-            ...traceOf(request),
-          },
-          'answered',
-        );
-      }
+    if (app.log.level !== 'debug' && app.log.level !== 'trace') return;
+    app.addHook('onResponse', (request, { statusCode: status, elapsedTime }, done) => {
+      const path = request.originalUrl.split('?', 1)[0];
+      const facts = { method: request.method, path, status, ms: Math.round(elapsedTime), ...traceOf(request) };
+      request.log.debug(facts, 'answered');
       done();
     });
   },

@@ -3,16 +3,14 @@
 import type { IncomingMessage } from 'node:http';
 import { clearTimeout, setTimeout } from 'node:timers';
 import websocket from '@fastify/websocket';
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import fp from 'fastify-plugin';
 import type { WebSocket } from 'ws';
 import { PaxmeshError } from '../src/engine/errors.js';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** Set by this plugin on routes that upgrade. */
-    isWebSocket?: boolean;
-    /** The largest message that a WebSocket client of this route may send. */
+    /** The largest message that a client may send. This plugin sets it on all routes that upgrade, and on no other. */
     messageBytesMax?: number;
   }
 }
@@ -21,12 +19,22 @@ const MESSAGE_BYTES_MAX = 16 * 1024;
 const GOING_AWAY = 1001;
 const CLOSE_GRACE_MS = 500;
 
+const messageBytesMax = new WeakMap<IncomingMessage, number>();
+
+/** Refuses an upgrade on another route, where the library would answer 101 and then close. */
+export function checkUpgrade(request: FastifyRequest): PaxmeshError | null {
+  if (!request.ws) return null;
+  const bytesMax = request.routeOptions.config.messageBytesMax;
+  if (bytesMax === undefined) return new PaxmeshError('invalid-request', 'this is not a WebSocket address');
+  messageBytesMax.set(request.raw, bytesMax);
+  return null;
+}
+
 export default fp(
   async (app) => {
-    const messageBytesMax = new WeakMap<IncomingMessage, number>();
     app.addHook('onRoute', (route) => {
       if (route.websocket === true || route.wsHandler !== undefined)
-        route.config = { ...route.config, isWebSocket: true };
+        route.config = { messageBytesMax: MESSAGE_BYTES_MAX, ...route.config };
     });
     await app.register(websocket, {
       options: { perMessageDeflate: false },
@@ -40,15 +48,6 @@ export default fp(
         request.log.debug({ err: error }, 'websocket failed');
         socket.terminate();
       },
-    });
-    app.addHook('onRequest', (request, _reply, done) => {
-      if (!request.ws || request.is404) return done();
-      const { config } = request.routeOptions;
-      // The library would answer 101 and then close.
-      if (config.isWebSocket !== true)
-        return done(new PaxmeshError('invalid-request', 'this is not a WebSocket address'));
-      messageBytesMax.set(request.raw, config.messageBytesMax ?? MESSAGE_BYTES_MAX);
-      done();
     });
     // Emitted in the turn in which the library reads the limit for this socket.
     app.websocketServer.on('headers', (_headers, request) => {

@@ -2,10 +2,10 @@
 import cluster from 'node:cluster';
 import { Server } from 'node:net';
 import { ConfigError } from '../node/config/parsers.js';
+import { AppServer, checkServer, isSecure, portOf, type WebServer } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
-import { checkServer, HostServer, isSecure, portOf, READY_PATH, type WebServer } from './host-server.js';
 import { createLog } from './log.js';
-import { MESH_PATH, NodeEdge } from './node-edge.js';
+import { NodeEdge } from './node-edge.js';
 import { checkedPrefix, type PaxmeshOptions } from './options.js';
 import { Runtime } from './runtime.js';
 import { closeAtSignal } from './signals.js';
@@ -37,27 +37,16 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
   const place = { log, prefix, isSecure: isSecure(server), port: () => portOf(server) };
   const runtime = new Runtime({ drainMs: DRAIN_MS, ...options, http }, place);
   server.once('listening', () => runtime.listening());
-  const host = new HostServer(server, runtime.config.drainMs, runtime);
-  const edge = new NodeEdge(runtime, log, prefix);
-  host.share({
-    request: (path) => {
-      if (path === READY_PATH) return (_raw, response) => edge.report(response);
-      if (path === MESH_PATH) return (raw, response) => edge.answer(raw, response);
-      return http && edge.has(path) ? (raw, response) => edge.answer(raw, response) : null;
-    },
-    upgrade: (path) => {
-      if (path === MESH_PATH) return (raw, upgrade) => edge.link(raw, upgrade);
-      return http && edge.has(path) ? (raw, upgrade) => edge.open(raw, upgrade) : null;
-    },
-  });
+  const appServer = new AppServer(server, runtime.config.drainMs, runtime);
+  appServer.share(new NodeEdge(runtime, log, prefix, http));
   const forgetSignals = closeAtSignal(() => close());
   const closeServer = server.close.bind(server);
   let closed: Promise<void> | null = null;
   const close = (): Promise<void> => {
     closed ??= (async () => {
-      await host.end();
+      await appServer.end();
       // What the app writes when a client has left still reaches the cluster.
-      host.endUpgraded();
+      appServer.endUpgraded();
       await runtime.close();
       const done = new Promise((resolve) => closeServer(resolve));
       server.closeAllConnections();
@@ -70,10 +59,10 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
     void close().then(() => done?.());
     return server;
   };
-  host.isAttaching = true;
+  appServer.isAttaching = true;
   try {
     await runtime.start(START_MS_MAX);
-    host.isAttaching = false;
+    appServer.isAttaching = false;
   } catch (error) {
     forgetSignals();
     await runtime.close();

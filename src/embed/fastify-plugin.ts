@@ -2,8 +2,8 @@
 import type { FastifyPluginAsync } from 'fastify';
 import fp from 'fastify-plugin';
 import { ConfigError } from '../node/config/parsers.js';
+import { AppServer, checkServer, isSecure, portOf } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
-import { checkServer, HostServer, isSecure, portOf } from './host-server.js';
 import { createLog } from './log.js';
 import { mount, rootOf } from './mount.js';
 import { NodeEdge } from './node-edge.js';
@@ -26,9 +26,9 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   const place = { log, prefix, isSecure: isSecure(app.server), port: () => portOf(app.server) };
   const runtime = new Runtime(options, place);
   app.server.once('listening', () => runtime.listening());
-  const { dashboard, drainMs, origins } = runtime.config;
-  const server = new HostServer(app.server, drainMs, runtime);
-  const edge = new NodeEdge(runtime, log, prefix);
+  const { drainMs, origins } = runtime.config;
+  const server = new AppServer(app.server, drainMs, runtime);
+  const edge = new NodeEdge(runtime, log, prefix, options.http !== false);
   app.decorate('paxmesh', new EmbeddedNode(runtime, { log, server: app.server }));
   // For an app that is closed before it is ready.
   app.addHook('onClose', () => runtime.close());
@@ -39,14 +39,7 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
     const closed = server.end().then(() => close(done));
     return done === undefined ? closed : undefined;
   }) as typeof root.close;
-  await mount(app, {
-    edge,
-    server,
-    prefix,
-    http: options.http !== false,
-    dashboard,
-    answersPreflight: origins.length > 0,
-  });
+  server.share(await mount(app, edge, prefix.slice(app.prefix.length), origins.length > 0));
   // Fastify ends a start whose hooks take longer.
   app.addHook('onReady', () => runtime.start((app.initialConfig.pluginTimeout ?? 0) / 2));
   app.addHook('preClose', () => runtime.close());

@@ -132,11 +132,11 @@ function boundBodies(app: FastifyInstance): void {
 
 /** Lets reads wait for a turn, because a client can request many long answers together. Those whose client has left get none. */
 function takeTurns(app: FastifyInstance): void {
-  app.addHook('preHandler', ({ method, raw, routeOptions }, _reply, done) => {
+  app.addHook('preHandler', (request, _reply, done) => {
     const { budget } = app.node;
-    if (method !== 'GET' || routeOptions.config.isEssential === true || !budget.isOver) return done();
+    if (request.method !== 'GET' || !budget.isOver || request.routeOptions.config.isEssential === true) return done();
     budget.schedule(
-      () => done(raw.socket.destroyed ? invalidRequest('the client has disconnected') : undefined),
+      () => done(request.raw.socket.destroyed ? invalidRequest('the client has disconnected') : undefined),
       ANSWER_MICROS,
     );
   });

@@ -161,12 +161,31 @@ test('the body of a request cannot pass for another request', async () => {
   await ask(404, 'GET /groups/acme/kv/hidden');
 });
 
-test('an address that the carrier reads differently gives a token no more rights', async () => {
+test('the carrier gets the route that was checked, however the address is written', async () => {
   const path = '/v1/%67roups/acme/kv/key#/v1/groups/some?confirm=some';
-  const headers = { authorization: `Bearer ${APP}` };
-  const [answer] = await once(request(a.url, { method: 'DELETE', path, headers }).end(), 'response');
-  assert.equal(answer.statusCode, 403, await text(answer));
-  await ask(200, 'GET /groups/some');
+  for (const token of [APP, OPS]) {
+    const headers = { authorization: `Bearer ${token}` };
+    const [answer] = await once(request(a.url, { method: 'DELETE', path, headers }).end(), 'response');
+    assert.match(await text(answer), /unknown query parameter|there is no/);
+    await ask(200, 'GET /groups/some');
+  }
+  await ask(201, 'PUT /%67roups/acme/kv/a%2F%2E%2E%2F%3F+%25', {});
+  await ask(200, `GET /groups/acme/kv?key=${encodeURIComponent('a/../?+%')}`);
+  assert.match((await ask(400, 'GET /groups/acme/kv/a?key=b')).detail, /given twice/);
+  assert.match((await ask(400, 'GET /groups/acme/kv?key=')).detail, /is empty/);
+});
+
+test('a write whose body arrives late does not reach a new group with the same name', async () => {
+  await add('again', ['a', 'b', 'c']);
+  const headers = { authorization: `Bearer ${OPS}`, 'content-length': 2 };
+  const late = request(`${a.url}/v1/groups/again/kv/late`, { method: 'PUT', headers });
+  late.write('x');
+  await ask(200, 'DELETE /groups/again?confirm=again');
+  await add('again', ['a', 'b', 'c']);
+  const [answer] = await once(late.end('x'), 'response');
+  assert.equal(JSON.parse(await text(answer)).outcome, 'none');
+  await ask(404, 'GET /groups/again/kv/late');
+  await ask(200, 'DELETE /groups/again?confirm=again');
 });
 
 test('a member can be removed by a request that it answers itself', async () => {
