@@ -6,7 +6,7 @@ import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify';
 import fp from 'fastify-plugin';
 import { type ErrorCode, PaxmeshError } from '../src/engine/errors.js';
 import type { HttpSocket } from '../src/http/http-socket.js';
-import { isBadCommand, PROBLEM_TYPE, problemJson } from '../src/http/schemas/problem.js';
+import { BadCommand, faultOf, PROBLEM_TYPE, problemJson } from '../src/http/schemas/problem.js';
 import { traceOf } from './request-log.js';
 
 declare module 'fastify' {
@@ -98,10 +98,9 @@ const BY_STATUS: Readonly<Record<number, ErrorCode>> = {
 
 function paxmeshErrorOf(error: Error & Partial<FastifyError>): PaxmeshError {
   if (error instanceof PaxmeshError) return error;
-  if (isBadCommand(error)) return new PaxmeshError('invalid-request', error.message);
+  if (error instanceof BadCommand) return new PaxmeshError('invalid-request', faultOf(error));
   const known = error.code === undefined ? undefined : FRAMEWORK[error.code];
   if (known !== undefined) return new PaxmeshError(known[0], known[1]);
-  if (error.validation !== undefined) return new PaxmeshError('invalid-request', error.message);
   const status = error.statusCode ?? 500;
   if (status >= 400 && status < 500) return new PaxmeshError(BY_STATUS[status] ?? 'invalid-request', error.message);
   return new PaxmeshError('internal', 'unexpected error; see the log of this node', { cause: error });

@@ -1,7 +1,9 @@
 // Shared by the routes that take many lines in one request.
+
 import type { FastifyRequest } from 'fastify';
+import { BadCommand } from '../state/format/checks.js';
 import { LINES_TYPE } from './schemas/batch.js';
-import { invalidRequest, isBadCommand, PaxmeshError } from './schemas/problem.js';
+import { faultOf, invalidRequest, PaxmeshError } from './schemas/problem.js';
 
 /** Sends lines: an HTTP request, or a client inside this process. */
 export type LineCaller = Pick<FastifyRequest, 'server' | 'tokenName' | 'log'>;
@@ -25,7 +27,7 @@ export function countLines<Line>(caller: LineCaller, lines: (Line | Error)[]): v
 /** Returns what the caller is told about an error. An unexpected one is logged, and its message is not shown. */
 export function problemIn({ log }: Pick<LineCaller, 'log'>, error: unknown): PaxmeshError {
   if (error instanceof PaxmeshError) return error;
-  if (isBadCommand(error)) return invalidRequest(error.message);
+  if (error instanceof BadCommand) return invalidRequest(faultOf(error));
   log.error({ err: error }, 'unexpected error');
   return new PaxmeshError('internal', 'unexpected error; see the log of this node', { cause: error });
 }

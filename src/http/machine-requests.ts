@@ -2,11 +2,11 @@
 // POST proposals.
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../engine/errors.js';
-import type { NewCommand, ProposeOptions } from '../engine/proposals/submit.js';
+import type { ProposeOptions } from '../engine/proposals/submit.js';
 import type { ReadOptions } from '../engine/reads/machine-queries.js';
 import type { Committed } from '../engine/views.js';
 import type { Draft } from '../state/state-machine.js';
-import { conditionsOf, proposeOptions } from './schemas/proposal.js';
+import { commandIn, proposeOptions } from './schemas/proposal.js';
 
 const LONG_BYTES = 1024 * 1024;
 
@@ -34,15 +34,14 @@ export function proposeTo(
 
 export async function proposeDraft(
   machine: string,
-  { encoding, bytes }: Draft,
+  draft: Draft,
   request: FastifyRequest,
   reply: FastifyReply,
   { waitMs, idempotencyKey = idempotencyKeyOf(request) }: ProposeMore = {},
 ): Promise<Committed> {
-  const key = idempotencyKey ?? undefined;
-  const command: NewCommand = { machine, encoding, bytes, idempotencyKey: key, ...conditionsOf(request) };
+  const command = commandIn(request, machine, draft, idempotencyKey ?? undefined);
   // Its body was just checked, which took as long as reading it again will.
-  if (bytes.length > LONG_BYTES) await request.server.node.budget.next();
+  if (draft.bytes.length > LONG_BYTES) await request.server.node.budget.next();
   const committed = await request.group.proposals
     .submit(command, { ...proposeOptions(request), waitMs })
     .catch(explainRefusal);

@@ -2,27 +2,10 @@
 // anything changes, and returns a function that runs the command. A negative result says why it had no effect: see
 // refusal.ts.
 import type { Millis } from '../../core/ids.js';
-import { BadCommand } from '../../state/command-fields.js';
+import { BadCommand, type Check, flag, list, object, oneOf, or, text, whole } from '../../state/format/checks.js';
 import { WrittenResult } from '../../state/format/written-result.js';
 import { add } from './adding.js';
-import {
-  atLeastZero,
-  type Check,
-  countUpTo,
-  flag,
-  id,
-  json,
-  key,
-  list,
-  number,
-  object,
-  oneOf,
-  or,
-  queueKey,
-  text,
-  texts,
-  whole,
-} from './checks.js';
+import { atLeastZero, countUpTo, id, json, key, number, queueKey, texts } from './checks.js';
 import { releaseIfReady } from './families.js';
 import { type Finished, isLocked, keyOf, type Log, logged, type Parent, STATES, type State, type Work } from './job.js';
 import { WrittenJob } from './job-json.js';

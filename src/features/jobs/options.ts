@@ -1,5 +1,5 @@
 // The options of a job. They stay JSON text in commands and in the state, because most jobs of a queue have the same.
-import { BadCommand } from '../../state/command-fields.js';
+import { BadCommand } from '../../state/format/checks.js';
 import { parseJson } from '../../state/format/json-text.js';
 
 /** Which finished jobs to keep: at most `count`, and none older than `age` seconds. Null means no limit. */

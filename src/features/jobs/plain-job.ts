@@ -1,6 +1,7 @@
 // Jobs from callers in any language: a JSON object each, alone, on a line or in a transaction. Their data stays unchanged.
 import { isUtf8 } from 'node:buffer';
-import { BadCommand, CommandFields, TTL_MS_MAX } from '../../state/command-fields.js';
+import { CommandFields } from '../../state/command-fields.js';
+import { BadCommand, integer, keyText, matching, object, oneOf, or, TTL_MS_MAX } from '../../state/format/checks.js';
 import { ENCODINGS } from '../../state/format/command.js';
 import type { Draft } from '../../state/state-machine.js';
 import { add } from './adding.js';
@@ -32,7 +33,17 @@ export const PLAIN_JOB_FIELDS = [
 ];
 /** BullMQ's default prefix for the names of queues. */
 const PREFIX = 'bull:';
-const QUEUE_NAME = /^[^\s\p{C}]{1,255}$/u;
+const QUEUE_NAME = matching(/^[^\s\p{C}]{1,255}$/u, 'have 1 to 255 characters without blanks');
+const PLAIN_JOB = object({
+  queue: keyOfQueue,
+  name: or('job', keyText),
+  encoding: or('json', oneOf(ENCODINGS)),
+  id: or(null, keyText),
+  orderingKey: or(undefined, keyText),
+  delayMs: or(0, integer(0, TTL_MS_MAX)),
+  attempts: or(ATTEMPTS, integer(1, ATTEMPTS_MAX)),
+  backoffMs: or(BACKOFF_MS, integer(1, BACKOFF_MS_MAX)),
+});
 
 /** Returns the command that adds a job, or one for each line. Throws BadCommand. */
 export function readPlainCommand(draft: Draft): Command {
@@ -69,22 +80,20 @@ function readJobLines(bytes: Uint8Array): readonly PlainJob[] {
 export function readPlainJob(fields: CommandFields): PlainJob {
   const data = fields.verbatim('data')?.trim();
   if (data === undefined) throw new BadCommand('data is missing');
-  const encoding = fields.scalar('encoding') ?? 'json';
-  if (!ENCODINGS.some((each) => each === encoding)) throw new BadCommand('encoding must be json, utf8 or base64');
+  const { queue, name, encoding, id, orderingKey, delayMs, attempts, backoffMs } = fields.read(PLAIN_JOB, 'op', 'data');
   if (encoding !== 'json' && !data.startsWith('"'))
     throw new BadCommand(`data must be a string, because encoding is ${encoding}`);
-  const id = readKey(fields, 'id');
   // Members that are undefined are left out.
   const opts = JSON.stringify({
-    attempts: fields.integer('attempts', 1, ATTEMPTS_MAX, ATTEMPTS),
-    backoff: { type: 'exponential', delay: fields.integer('backoffMs', 1, BACKOFF_MS_MAX, BACKOFF_MS) },
+    attempts,
+    backoff: { type: 'exponential', delay: backoffMs },
     removeOnComplete: id === null ? true : { age: DONE_KEPT_S },
     removeOnFail: { age: FAILED_KEPT_S },
     encoding: encoding === 'json' ? undefined : encoding,
-    orderingKey: readKey(fields, 'orderingKey') ?? undefined,
-    delay: fields.integer('delayMs', 0, TTL_MS_MAX, 0) || undefined,
+    orderingKey,
+    delay: delayMs || undefined,
   });
-  return { queueKey: keyOfQueue(fields.scalar('queue')), id, name: readKey(fields, 'name') ?? 'job', data, opts };
+  return { queueKey: queue, id, name, data, opts };
 }
 
 export function addPlainJob(at: Moment, { queueKey: key, id, name, data, opts }: PlainJob): AddedJob {
@@ -96,19 +105,12 @@ export function addPlainJob(at: Moment, { queueKey: key, id, name, data, opts }:
 
 /** Returns the key of a queue. For a queue with another prefix, the name is PREFIX:NAME. Throws BadCommand. */
 export function keyOfQueue(queue: unknown): string {
-  if (typeof queue !== 'string' || !QUEUE_NAME.test(queue)) {
-    throw new BadCommand('queue must have 1 to 255 characters without blanks');
-  }
-  return queueKey(queue.includes(':') ? queue : `${PREFIX}${queue}`, 'queue');
+  const name = QUEUE_NAME(queue, 'queue');
+  return queueKey(name.includes(':') ? name : `${PREFIX}${name}`, 'queue');
 }
 
 /** Returns the name from which `keyOfQueue` makes this key. */
 export function nameOf(key: string): string {
   const name = key.slice(PREFIX.length);
   return key.startsWith(PREFIX) && !name.includes(':') ? name : key;
-}
-
-/** Returns null if the field is absent, or null. */
-function readKey(fields: CommandFields, name: string): string | null {
-  return (fields.scalar(name) ?? null) === null ? null : fields.key(name);
 }

@@ -1,9 +1,9 @@
 // Questions about queues: `[question, queueKey, …arguments]`. They never change anything.
 import type { Millis } from '../../core/ids.js';
-import { BadCommand } from '../../state/command-fields.js';
+import { BadCommand, type Check, flag, list, oneOf, or, text } from '../../state/format/checks.js';
 import { parseJson } from '../../state/format/json-text.js';
 import type { SortedList } from '../../state/tables/sorted-list.js';
-import { type Check, flag, id, key, list, number, oneOf, or, queueKey, text } from './checks.js';
+import { id, key, number, queueKey } from './checks.js';
 import { Taken } from './commands.js';
 import { isLocked, type Log, type State } from './job.js';
 import { WrittenJob } from './job-json.js';

@@ -1,5 +1,5 @@
 // Removes jobs, and updates their parents, children and everything else that refers to them.
-import { BadCommand } from '../../state/command-fields.js';
+import { BadCommand } from '../../state/format/checks.js';
 import { releaseParent } from './families.js';
 import { isLocked, keyOf } from './job.js';
 import { emit, type Moment, releaseNext } from './moves.js';

@@ -1,14 +1,8 @@
 // What requests with many commands and those with many reads have in common: lines of JSON, and their limits.
+
 import type { WorkBudget } from '../../engine/loop/work-budget.js';
-import {
-  isBlank,
-  JSON_DEPTH_MAX,
-  MalformedJson,
-  objectScan,
-  type Scan,
-  type Slice,
-  UnknownField,
-} from '../../state/format/json-text.js';
+import { BadCommand, UnknownField } from '../../state/format/checks.js';
+import { isBlank, JSON_DEPTH_MAX, objectScan, type Scan, type Slice } from '../../state/format/json-text.js';
 import { commandBytesMaxFor } from '../../state/value-limit.js';
 import { faultOf, invalidRequest, PaxmeshError } from './problem.js';
 
@@ -75,7 +69,7 @@ export async function membersOf(
     const members = await budget.finish(objectScan(body, known, JSON_DEPTH_MAX + LEVELS_AROUND_VALUES - 1));
     if (members !== null) return members;
   } catch (error) {
-    if (!(error instanceof MalformedJson)) throw error;
+    if (!(error instanceof BadCommand)) throw error;
     throw invalidRequest(`the body ${error instanceof UnknownField ? 'has an' : 'is'} ${faultOf(error)}`);
   }
   throw invalidRequest('the body must be an object');

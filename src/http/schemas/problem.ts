@@ -1,11 +1,10 @@
 // Problem documents (RFC 9457), the body of every answer that is not a success.
 import { ERROR_CODES, type ErrorCode, PaxmeshError } from '../../engine/errors.js';
 import { suggestion } from '../../engine/nearest-name.js';
-import { BadCommand } from '../../state/command-fields.js';
-import { type MalformedJson, UnknownField } from '../../state/format/json-text.js';
+import { BadCommand, type Check, orBadCommand, UnknownField } from '../../state/format/checks.js';
 import { Type } from './type.js';
 
-export { ERROR_CODES, type ErrorCode, PaxmeshError };
+export { BadCommand, ERROR_CODES, type ErrorCode, PaxmeshError };
 
 export const PROBLEM_TYPE = 'application/problem+json; charset=utf-8';
 
@@ -53,18 +52,17 @@ export function invalidRequest(detail: string): PaxmeshError {
   return new PaxmeshError('invalid-request', detail);
 }
 
-/** Whether a built-in machine does not know such a command or question. */
-export function isBadCommand(error: unknown): error is BadCommand {
-  return error instanceof BadCommand;
+/** For a field that is probably misspelled, adds the known ones. */
+export function faultOf(error: BadCommand): string {
+  if (!(error instanceof UnknownField)) return error.message;
+  return `${error.message}${suggestion(error.field, error.known)}; known are ${error.known.join(', ')}`;
 }
 
-/** Names a field that is probably misspelled, and the known ones. */
-export function unknownField(name: string, known: readonly string[]): string {
-  return `unknown field ${name.slice(0, 80)}${suggestion(name, known)}; known are ${known.join(', ')}`;
-}
-
-export function faultOf(error: MalformedJson): string {
-  return error instanceof UnknownField ? unknownField(error.field, error.known) : error.message;
+/** Returns what `check` makes of the value. Throws invalid-request. */
+export function checked<T>(check: Check<T>, value: unknown, name: string): T {
+  const result = orBadCommand(() => check(value, name));
+  if (result instanceof BadCommand) throw invalidRequest(faultOf(result));
+  return result;
 }
 
 /** Old positions are invalid after a restore or a recovery, or if the group was removed and added again. */

@@ -1,8 +1,7 @@
 // Parameters and headers of all requests that read or write keys and locks.
 import type { TProperties } from 'typebox';
-import { KEY_BYTES_MAX, keyFault, TTL_MS_MAX } from '../../state/command-fields.js';
+import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../state/format/checks.js';
 import { GroupParams, InstanceIdParameter, TimeoutMs } from './parameters.js';
-import { invalidRequest } from './problem.js';
 import { Conditions, Idempotency, ProposalQuery } from './proposal.js';
 import { Type } from './type.js';
 
@@ -50,10 +49,3 @@ export const nameParams = (what: string) =>
       description: `${what}, 1 to ${KEY_BYTES_MAX} bytes of UTF-8 without NUL`,
     }),
   });
-
-/** Returns the text if it can be a key, a name or an owner. Throws invalid-request. */
-export function checkKey(what: string, key: string): string {
-  const fault = keyFault(key);
-  if (fault !== null) throw invalidRequest(`${what} ${fault}`);
-  return key;
-}

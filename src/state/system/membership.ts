@@ -7,42 +7,31 @@ import type { Membership } from '../../core/membership.js';
 import { changedMembership, type MembershipChange } from '../../core/membership-change.js';
 import type { Value } from '../../core/value.js';
 import { MEMBERSHIP, readValue, touchesMembership } from '../format/batch.js';
+import { commands, list, object, oneOf, optional, orNull, whole } from '../format/checks.js';
 import type { Applied, ApplyContext } from '../state-machine.js';
-import {
-  type Check,
-  commands,
-  isText,
-  isWhole,
-  listOf,
-  oneOf,
-  optional,
-  orNull,
-  readSystemCommand,
-  record,
-  SystemMachine,
-} from './system-machine.js';
+import { readSystemCommand, SystemMachine, shortText } from './system-machine.js';
 
-const isRole = oneOf('voter', 'learner', 'standby', 'observer');
-const isMember = record({
-  id: isText,
-  url: isText,
-  role: isRole,
-  store: orNull(isText),
-  candidate: optional(oneOf(true)),
-  replaces: optional(isText),
-  successor: optional(isText),
+const ROLE = oneOf(['voter', 'learner', 'standby', 'observer']);
+const MEMBER = object({
+  id: shortText,
+  url: shortText,
+  role: ROLE,
+  store: orNull(shortText),
+  candidate: optional(oneOf([true])),
+  replaces: optional(shortText),
+  successor: optional(shortText),
 });
-const basis = { gid: isText, expects: isWhole };
-const isChange: Check = commands({
-  found: { gid: isText, members: listOf(isMember) },
-  enrol: { id: isText, store: isText },
-  add: { ...basis, id: isText, url: isText, role: isRole, replaces: orNull(isText) },
-  promote: { ...basis, id: isText, store: isText, replaces: optional(isText) },
-  update: { ...basis, id: isText, url: orNull(isText), role: orNull(isRole), isExchange: optional(oneOf(true)) },
-  remove: { ...basis, id: isText },
-  readmit: { ...basis, id: isText, store: isText },
-  resize: { ...basis, voters: isWhole },
-  recover: { ...basis, newGid: isText, member: isMember },
+const basis = { gid: shortText, expects: whole };
+const CHANGES = commands({
+  found: { gid: shortText, members: list(MEMBER) },
+  enrol: { id: shortText, store: shortText },
+  add: { ...basis, id: shortText, url: shortText, role: ROLE, replaces: orNull(shortText) },
+  promote: { ...basis, id: shortText, store: shortText, replaces: optional(shortText) },
+  update: { ...basis, id: shortText, url: orNull(shortText), role: orNull(ROLE), isExchange: optional(oneOf([true])) },
+  remove: { ...basis, id: shortText },
+  readmit: { ...basis, id: shortText, store: shortText },
+  resize: { ...basis, voters: whole },
+  recover: { ...basis, newGid: shortText, member: MEMBER },
 });
 
 /** Applies every change inside `value`, in order. Returns `before` itself when nothing changes. Never throws. */
@@ -50,7 +39,7 @@ export function membershipAfter(before: Membership, instance: InstanceId, value:
   if (!touchesMembership(value.bytes)) return before;
   let membership = before;
   for (const command of readValue(value.bytes).commands) {
-    const change = command.machine === MEMBERSHIP ? readSystemCommand<MembershipChange>(command, isChange) : null;
+    const change = command.machine === MEMBERSHIP ? readSystemCommand<MembershipChange>(command, CHANGES) : null;
     if (change === null) continue;
     const after = changedMembership(membership, change, instance);
     if (!('code' in after)) membership = after;
@@ -63,7 +52,7 @@ export class MembershipMachine extends SystemMachine<Membership, MembershipChang
 
   constructor(founding: Membership) {
     invariant(founding.version === -1, 'one-membership', () => 'not a founding membership');
-    super(founding, isChange);
+    super(founding, CHANGES);
   }
 
   get membership(): Membership {

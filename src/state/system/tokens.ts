@@ -1,8 +1,9 @@
 // `$tokens`: tokens that were created while the cluster runs. Only the ones in group `main` are used. It stores their
 // hashes. The tokens can't be guessed from those, because they are long and random.
 import { TOKENS } from '../format/batch.js';
+import { commands, matching, oneOf, orNull } from '../format/checks.js';
 import type { Applied } from '../state-machine.js';
-import { type Check, commands, isText, oneOf, orNull, SystemMachine } from './system-machine.js';
+import { SystemMachine, shortText } from './system-machine.js';
 
 export interface StoredToken {
   readonly name: string;
@@ -16,10 +17,10 @@ export interface StoredToken {
 export type TokensCommand = ({ readonly op: 'add' } & StoredToken) | { readonly op: 'remove'; readonly name: string };
 
 const TOKENS_MAX = 10_000;
-const isDigest: Check = (value) => typeof value === 'string' && /^[0-9a-f]{64}$/.test(value);
-const isCommand = commands({
-  add: { name: isText, role: oneOf('read', 'write', 'admin'), group: orNull(isText), digest: isDigest },
-  remove: { name: isText },
+const DIGEST = matching(/^[0-9a-f]{64}$/);
+const COMMANDS = commands({
+  add: { name: shortText, role: oneOf(['read', 'write', 'admin']), group: orNull(shortText), digest: DIGEST },
+  remove: { name: shortText },
 });
 
 export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensCommand> {
@@ -30,7 +31,7 @@ export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensC
   readonly #hasGroup: (name: string) => boolean;
 
   constructor(hasGroup: (name: string) => boolean) {
-    super([], isCommand);
+    super([], COMMANDS);
     this.#hasGroup = hasGroup;
   }
 
