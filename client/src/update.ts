@@ -1,6 +1,6 @@
 // Changes keys with a function: reads the keys, calls the function, and writes the result. If another client has
 // changed one of the keys, it starts over.
-import { type CallOptions, LINES, type ReadAnswer, type Requests } from './connection.js';
+import type { CallOptions, ReadAnswer, Requests } from './connection.js';
 import { isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
 import { repliesIn } from './exchange.js';
 import { Deadline, pause } from './time.js';
@@ -72,8 +72,7 @@ async function read(
   deadline: Deadline,
   signal: AbortSignal | undefined,
 ): Promise<readonly (ReadAnswer | null)[]> {
-  const body = keys.map((key) => JSON.stringify({ key })).join('\n');
-  const request = { method: 'POST', path: '/reads', headers: LINES, body, hasLines: true } as const;
+  const request = { method: 'POST', path: '/reads', lines: keys.map((key) => ({ key })) } as const;
   const answer = await requests.send({ ...request, timeoutMs: deadline.leftMs, signal });
   const replies = repliesIn<ReadAnswer>(answer, keys.length);
   // A busy node might not have read all of them.

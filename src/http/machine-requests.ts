@@ -20,25 +20,16 @@ export function idempotencyKeyOf({ raw }: FastifyRequest): string | undefined {
   return raw.headers['idempotency-key'] as string | undefined;
 }
 
-/** Proposes a JSON command. */
-export function proposeTo(
+/** Text and bytes are JSON. */
+export async function proposeTo(
   machine: string,
-  json: string | Buffer,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  more: ProposeMore = {},
-): Promise<Committed> {
-  const bytes = typeof json === 'string' ? Buffer.from(json) : json;
-  return proposeDraft(machine, { encoding: 'json', bytes }, request, reply, more);
-}
-
-export async function proposeDraft(
-  machine: string,
-  draft: Draft,
+  given: string | Buffer | Draft,
   request: FastifyRequest,
   reply: FastifyReply,
   { waitMs, idempotencyKey = idempotencyKeyOf(request) }: ProposeMore = {},
 ): Promise<Committed> {
+  const json = typeof given === 'string' ? Buffer.from(given) : given;
+  const draft: Draft = 'encoding' in json ? json : { encoding: 'json', bytes: json };
   const command = commandIn(request, machine, draft, idempotencyKey ?? undefined);
   // Its body was just checked, which took as long as reading it again will.
   if (draft.bytes.length > LONG_BYTES) await request.server.node.budget.next();

@@ -100,7 +100,7 @@ export function operations(app: FastifyInstance, tag: string) {
       ...(bodyLimit !== undefined && { bodyLimit }),
       config: { receive: isBytes ? anything : smallJson, ...config },
       // Fastify warns of members that are undefined.
-      schema: Object.fromEntries(Object.entries(schema).filter(([, part]) => part !== undefined)),
+      schema: Object.fromEntries(Object.entries(schema).filter(([, member]) => member !== undefined)),
       handler: (others.length > 0 || status === '200' ? handler : withStatus(Number(status), handler)) as never,
     });
   };

@@ -6,11 +6,11 @@ import type { Config } from './config/config.js';
 type Settings = Pick<Config, 'node' | 'urlAdvertised' | 'members'>;
 
 /** Returns one sentence for each difference between the settings and the membership of a group. */
-export function memberDifferences({ node, urlAdvertised, members }: Settings, view: MembersView): readonly string[] {
-  if (view.gid === null) return [];
+export function memberDifferences({ node, urlAdvertised, members }: Settings, known: MembersView): readonly string[] {
+  if (known.gid === null) return [];
   const configured = new Map([...members.map(({ id, url }) => [id, url] as const), [node, urlAdvertised]]);
   return [...configured].flatMap(([id, url]) => {
-    const member = view.members.find((each) => each.id === id);
+    const member = known.members.find((each) => each.id === id);
     if (member === undefined) {
       return id === node
         ? []

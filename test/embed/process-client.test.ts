@@ -33,6 +33,25 @@ test('cluster has the rights of the app, and its address', async () => {
   );
 });
 
+test('calls to the own node share no objects with the state, and are checked like any other', async () => {
+  const state = { list: [1] };
+  await using node = await createTestNode({
+    machines: [{ name: 'mine', apply: () => ({ result: state }), query: () => state }],
+  });
+  const value = { count: 1 };
+  const written = kv.put('k', value);
+  value.count = 2;
+  await written;
+  assert.deepEqual(await kv.get('k'), { count: 1 });
+  const mine = node.client().machine('mine');
+  (await mine.propose<typeof state>(null)).result.list.push(2);
+  (await mine.read<typeof state>()).list.push(3);
+  assert.deepEqual(state, { list: [1] });
+  const calls = [mine.propose(1, { ifMaster: -1 }), mine.propose('\ud800'), kv.get(7 as never), kv.get('\0')];
+  await Promise.all(calls.map((call) => assert.rejects(call, { code: 'invalid-request', outcome: 'none' })));
+  await assert.rejects(mine.read('?'.repeat(70_000)), { code: 'value-too-large' });
+});
+
 test('without a node, the cause of a failed call says what to do', async () => {
   const explains = ({ cause }: { readonly cause: Error }): boolean => /start one with attach/.test(cause.message);
   await assert.rejects(cluster.kv.put('k', 1, { timeoutMs: 100 }), explains);

@@ -4,17 +4,19 @@ import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
 import { Messages } from '../../src/embed/messages.js';
 import { AppObjects } from '../../src/embed/objects/app-objects.js';
+import { SharedFunctions } from '../../src/embed/objects/shared-functions.js';
 import { Cluster } from '../sim/cluster.js';
 
 const MESSAGE_MS = 0.1;
 const SAVE_MS = 1;
 
-function objectsOn(cluster: Cluster, id: NodeId): AppObjects {
+function objectsOn(cluster: Cluster, id: NodeId): SharedFunctions {
   const { signal: closing } = new AbortController();
   const node = { sharedGroup: () => cluster.group(id), usability: 'yes', closing, messages: new Messages() } as const;
-  return new AppObjects(id, node, 60_000, () => {
+  const objects = new AppObjects(id, node, 60_000, () => {
     throw new Error('this test has no jobs');
   });
+  return new SharedFunctions(objects);
 }
 
 /** Returns how long a customer waits, and how many commits an order takes. */
@@ -24,12 +26,12 @@ async function orders(cluster: Cluster, customers: number): Promise<{ readonly m
   const from = { ms: cluster.time.now, applied: log.applied };
   const each = 50;
   const customer = async (place: number): Promise<void> => {
-    const { shared, update } = servers[place % servers.length] as AppObjects;
+    const { shared, update } = servers[place % servers.length] as SharedFunctions;
     const shop = shared(`shop-${customers}`, { count: 0 });
     for (let order = 0; order < each; order++) await update(() => shop.count++);
   };
   await cluster.results(Array.from({ length: customers }, (_, place) => customer(place)));
-  const [server] = servers as [AppObjects];
+  const [server] = servers as [SharedFunctions];
   const shop = server.shared(`shop-${customers}`, { count: 0 });
   assert.equal(shop.count, customers * each);
   return { ms: (cluster.time.now - from.ms) / each, commits: (log.applied - from.applied) / (customers * each) };

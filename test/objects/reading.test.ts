@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { type AttachedNode, attach, shared } from 'paxmesh';
-import { define } from '../../src/embed/objects/objects.js';
+import { define } from '../../src/embed/objects/shared-functions.js';
 import { freePorts } from '../free-port.js';
 
 const stock = shared('stock', { apples: 0 });

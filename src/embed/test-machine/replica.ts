@@ -125,10 +125,10 @@ export class Replica {
       this.#given.push([chunk, Buffer.from(chunk)]);
     };
     try {
-      const parts = Object(this.#call('snapshot', agreedAt(entry)));
-      if (Symbol.iterator in parts) for (const chunk of parts) take(chunk);
-      else if (Symbol.asyncIterator in parts) {
-        const iterator: AsyncIterator<unknown> = parts[Symbol.asyncIterator]();
+      const chunks = Object(this.#call('snapshot', agreedAt(entry)));
+      if (Symbol.iterator in chunks) for (const chunk of chunks) take(chunk);
+      else if (Symbol.asyncIterator in chunks) {
+        const iterator: AsyncIterator<unknown> = chunks[Symbol.asyncIterator]();
         let [next] = await Promise.all([iterator.next(), meanwhile?.()]);
         for (; next.done !== true; next = await iterator.next()) take(next.value);
       } else throw new WrongReturn('it returns no chunks');
@@ -141,11 +141,11 @@ export class Replica {
 
   /** Returns the function that switches to the state after `entry`. */
   async restore(entry: Entry, chunks: readonly Buffer[]): Promise<() => void> {
-    const parts = (async function* () {
+    const stream = (async function* () {
       yield* chunks;
     })();
     try {
-      const install = await this.machine.restore?.(parts, agreedAt(entry));
+      const install = await this.machine.restore?.(stream, agreedAt(entry));
       if (typeof install !== 'function') throw new WrongReturn(`it returns ${shown(install)}, not a function`);
       return () => this.#must('restore', entry, () => install(entry.context.instance));
     } catch (error) {
@@ -241,8 +241,8 @@ function textOf(value: unknown): string {
 /** Returns a short text on one line. */
 export function shown(value: unknown, from = 0): string {
   const text = textOf(value);
-  const part = text.slice(from, from + SHOWN_MAX).replace(/\p{Cc}/gu, (each) => JSON.stringify(each).slice(1, -1));
-  return `${from > 0 ? '…' : ''}${part || 'empty'}${text.length > from + SHOWN_MAX ? '…' : ''}`;
+  const excerpt = text.slice(from, from + SHOWN_MAX).replace(/\p{Cc}/gu, (each) => JSON.stringify(each).slice(1, -1));
+  return `${from > 0 ? '…' : ''}${excerpt || 'empty'}${text.length > from + SHOWN_MAX ? '…' : ''}`;
 }
 
 /** Shows two values around their first difference. */

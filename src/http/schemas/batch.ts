@@ -26,7 +26,7 @@ export function batchBodyBytesMax(valueBytesMax: number): number {
 }
 
 /** Returns the lines that are not blank, without their ends. Throws value-too-large if there are too many. */
-export function* linesOf(body: Buffer, what: 'commands' | 'reads'): Scan<readonly Buffer[]> {
+export function* linesOf(body: Buffer, what: string): Scan<readonly Buffer[]> {
   const lines: Buffer[] = [];
   let pauseAt = PIECE_BYTES;
   for (let at = 0; at < body.length; ) {
@@ -39,7 +39,7 @@ export function* linesOf(body: Buffer, what: 'commands' | 'reads'): Scan<readonl
       continue;
     }
     if (lines.length === BATCH_ENTRIES_MAX) {
-      throw new PaxmeshError('value-too-large', `a request can have at most ${BATCH_ENTRIES_MAX} ${what}`);
+      throw new PaxmeshError('value-too-large', `a request can have at most ${BATCH_ENTRIES_MAX} ${what}s`);
     }
     const feed = body.indexOf(0x0a, at);
     const end = feed < 0 ? body.length : feed;
@@ -54,9 +54,25 @@ export function inOneLine(json: string): string {
   return json.includes('\n') || json.includes('\r') ? json.replace(/[\r\n]/g, ' ') : json;
 }
 
-/** Returns about how long it takes to read a line. */
-export function microsOf(line: Buffer): number {
-  return 5 + line.length / 100;
+/**
+ * Returns what `read` makes of each line. An error in a line harms no other. Throws invalid-request and value-too-large.
+ */
+export async function receiveLines<Item>(
+  body: Buffer,
+  what: 'command' | 'read',
+  budget: WorkBudget,
+  read: (line: Buffer) => Item | Promise<Item>,
+): Promise<Item[]> {
+  const items: Item[] = [];
+  for (const line of await budget.finish(linesOf(body, what))) {
+    if (budget.isOver) await budget.next();
+    budget.spend(5 + line.length / 100);
+    const item = read(line);
+    // Most lines are short, and a promise for each would cost more than reading it.
+    items.push(item instanceof Promise ? await item : item);
+  }
+  if (items.length === 0) throw invalidRequest(`send at least one ${what}, each as a line of JSON`);
+  return items;
 }
 
 /** Returns the members of a body that must be one object. Throws invalid-request. */

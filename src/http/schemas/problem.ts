@@ -44,6 +44,11 @@ export function problemJson(error: PaxmeshError, mount = ''): string {
   });
 }
 
+/** Returns the error as one of many answers. */
+export function problemLine({ extensions, status, code, outcome, retryable, message }: PaxmeshError): string {
+  return `${JSON.stringify({ ...extensions, status, code, outcome, retryable, detail: message })}\n`;
+}
+
 export function titleOf(code: ErrorCode): string {
   return code.charAt(0).toUpperCase() + code.slice(1).replaceAll('-', ' ');
 }

@@ -1,10 +1,11 @@
 // Many independent commands in one request. They share instances of the log, so each costs little.
+
 import type { FastifyPluginAsync, FastifyRequest } from 'fastify';
 import { joined, lines } from '../../../../src/http/bodies.js';
-import { carryOut } from '../../../../src/http/line-calls.js';
-import { linesIn } from '../../../../src/http/lines.js';
+import { carryOut, linesIn } from '../../../../src/http/line-calls.js';
 import { operations } from '../../../../src/http/operations.js';
 import { batchBodyBytesMax, LINES_TYPE } from '../../../../src/http/schemas/batch.js';
+import { receiveCommands } from '../../../../src/http/schemas/command-line.js';
 import { ProposalQuery, proposeOptions } from '../../../../src/http/schemas/proposal.js';
 import { Type } from '../../../../src/http/schemas/type.js';
 
@@ -26,14 +27,8 @@ const commandRoutes: FastifyPluginAsync = async (app) => {
     },
     problems: [400, 404, 409, 412, 413, 415, 422, 503, 504],
     handler: async (request, reply) => {
-      const { group } = request;
-      const options = proposeOptions(request);
-      const answers = await carryOut(
-        request,
-        linesIn(request),
-        (commands) => group.proposals.submitEach(commands, options),
-        reply.byteCounter(),
-      );
+      const commands = await receiveCommands(linesIn(request), app);
+      const answers = await carryOut(request, commands, proposeOptions(request), reply.byteCounter());
       reply.header('content-type', LINES_TYPE);
       return joined(answers, app.node.budget);
     },

@@ -1,11 +1,10 @@
 // Many reads in one request. One majority confirms all of them, so each costs little.
 import type { FastifyPluginAsync } from 'fastify';
 import { joined, lines } from '../../../../src/http/bodies.js';
-import { answerReads } from '../../../../src/http/line-calls.js';
-import { linesIn } from '../../../../src/http/lines.js';
+import { answerReads, linesIn } from '../../../../src/http/line-calls.js';
 import { operations, stateRead } from '../../../../src/http/operations.js';
 import { LINES_TYPE } from '../../../../src/http/schemas/batch.js';
-import { READS_BODY_BYTES_MAX } from '../../../../src/http/schemas/read-line.js';
+import { READS_BODY_BYTES_MAX, receiveReads } from '../../../../src/http/schemas/read-line.js';
 import { Type } from '../../../../src/http/schemas/type.js';
 
 const readRoutes: FastifyPluginAsync = async (app) => {
@@ -26,9 +25,8 @@ const readRoutes: FastifyPluginAsync = async (app) => {
     },
     problems: [400, 413, 415, 503],
     handler: async (request, reply) => {
-      const { group, query } = request;
-      const hasRoomFor = reply.byteCounter();
-      const { answer, instanceId, read } = await answerReads(request, linesIn(request), group, query, hasRoomFor);
+      const reads = await receiveReads(linesIn(request), app);
+      const { answer, instanceId, read } = await answerReads(request, reads, request.query, reply.byteCounter());
       reply.header('paxmesh-read', read).header('paxmesh-instance', instanceId).header('content-type', LINES_TYPE);
       return joined(answer, app.node.budget);
     },
