@@ -17,7 +17,7 @@ import { paxmesh } from './command.js';
 import { keeper } from './keeper.js';
 import { eventually } from './node-process.js';
 
-const PRODUCTION = join(import.meta.dirname, '../../../docs/production.md');
+const PRODUCTION = join(import.meta.dirname, '../../../docs/operations/deploy.md');
 const keep = keeper(after);
 const NAMES = ['pages/https://shop.example', './report', '../up', 'a//b', 'a/b', '100%', 'a+b c?d=e&f#g', '..'];
 let cluster: Cluster;

@@ -1,4 +1,4 @@
-// The live page of docs/browser.md, in a real browser.
+// The live page of docs/client.md, in a real browser.
 // only in test:all
 // needs: chromium
 import assert from 'node:assert/strict';
@@ -39,7 +39,7 @@ test('a page shows a seat as soon as another visitor has booked it', async () =>
   for (const tab of [ada, bob]) await tab.close();
 });
 
-test('docs/browser.md shows the page', () => {
+test('docs/client.md shows the page', () => {
   const [script = ''] = /<script type="module">\n[\s\S]*?<\/script>/.exec(PAGE) ?? [];
-  assert.ok(read('docs/browser.md').includes(script) && script.split('\n').length <= 18);
+  assert.ok(read('docs/client.md').includes(script) && script.split('\n').length <= 18);
 });
