@@ -36,7 +36,7 @@ class Reports {
     this.#requests = requests;
     const print = (error: unknown): void => {
       // An outage gets its line when it has lasted for a while.
-      if (requests.hasAnswered && !isRefusal(error)) return;
+      if (requests.nodes.hasAnswered && !isRefusal(error)) return;
       warn(`${what} does not follow the cluster: ${isPaxmeshError(error) ? reasonFor(error) : error}`);
     };
     this.#report = onError ?? print;
@@ -50,7 +50,7 @@ class Reports {
   add(error: unknown): void {
     this.#count += 1;
     const kind = isPaxmeshError(error) ? error.code : String(error);
-    if (this.#count < Math.max(this.#requests.nodeCount, FAILURES_MIN) || this.#reported.has(kind)) return;
+    if (this.#count < Math.max(this.#requests.nodes.count, FAILURES_MIN) || this.#reported.has(kind)) return;
     this.#reported.add(kind);
     // If the callback throws, the stream must not end silently.
     void Promise.resolve(error).then(this.#report);
@@ -68,12 +68,12 @@ export async function* frames<Frame>(
   mirroring?: Mirroring,
 ): AsyncGenerator<Frame, void> {
   const signal = either(request().signal, requests.closing);
-  const retries = retriesOf(requests, mirroring?.onError === undefined ? what : null, FIRST_MS);
+  const retries = retriesOf(requests.nodes, mirroring?.onError === undefined ? what : null, FIRST_MS);
   const reports = mirroring && new Reports(requests, what, mirroring);
   let isReported = mirroring?.fromStart === true;
   for (let failures = 1; ; failures++) {
     try {
-      for await (const { frame } of framesIn(requests.stream({ ...request(), signal, failed: retries.failed }))) {
+      for await (const { frame } of framesIn(requests.nodes.stream({ ...request(), signal, failed: retries.failed }))) {
         retries.served();
         reports?.clear();
         isReported = true;

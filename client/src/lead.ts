@@ -48,7 +48,7 @@ export async function lead<Result>(
   if (requests.closing.aborted) throw new PaxmeshError('aborted', 'this client was closed');
   const signal = either(given.signal, requests.closing);
   const options = { ...given, signal, waitMs: Number.POSITIVE_INFINITY };
-  const retries = retriesOf(requests, what);
+  const retries = retriesOf(requests.nodes, what);
   const isHeld = ({ fence }: Lock) => requests.renewals.renew({ name, fence, ttlMs }).catch(() => true);
   for (let pauseMs = PAUSE_MS; !signal.aborted; ) {
     const startedAt = clock.now();
@@ -74,7 +74,7 @@ export async function lead<Result>(
       await term?.release().catch(() => undefined);
     }
     // A program with a wrong address must be able to exit.
-    await pause(pauseMs, signal, requests.hasAnswered).catch(() => undefined);
+    await pause(pauseMs, signal, requests.nodes.hasAnswered).catch(() => undefined);
     pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
   }
   return undefined;

@@ -65,7 +65,7 @@ export class Lease {
   constructor(requests: Requests, terms: LeaseTerms, { fence }: Granted, since: Stopwatch) {
     this.fence = fence;
     this.#requests = requests;
-    this.#gid = requests.gid;
+    this.#gid = requests.nodes.gid;
     this.#terms = terms;
     this.#since = since;
     this.#forget = onAbort(terms.signal, () => this.#notified.abort(terms.signal?.reason));
@@ -77,12 +77,12 @@ export class Lease {
     const since = new Stopwatch();
     const { holding, ttlMs, signal } = terms;
     const value = { op: 'acquire', ...holding, ttlMs, places };
-    const undo = (late: Granted) => releaseLease(requests, grantedOf(holding, late), late.fence, requests.gid);
-    const command = { machine: 'lock', value, signal, undo, waiting, failed };
-    const requested = { gid: requests.gid, skip: (ms: number) => since.skip(ms) };
+    const undo = (late: Granted) => releaseLease(requests, grantedOf(holding, late), late.fence, requests.nodes.gid);
+    const command = { machine: 'lock', value, undo, waiting, failed };
+    const requested = { gid: requests.nodes.gid, skip: (ms: number) => since.skip(ms) };
     leases.add(requested);
     try {
-      const { result } = await requests.command<Granted>(command);
+      const { result } = await requests.command<Granted>(command, { signal });
       const lease = new Lease(requests, { ...terms, holding: grantedOf(holding, result) }, result, since);
       if (since.elapsedMs >= ttlMs * PROMPT_SHARE && since.elapsedMs < Number.POSITIVE_INFINITY) {
         // The lock may have been granted a while ago, so it must be renewed to find out how long it is valid.
@@ -171,7 +171,7 @@ export class Lease {
     const { holding, ttlMs } = this.#terms;
     const { fence } = this;
     // In a new history, another client may hold it with the same fence.
-    const isPresent = this.#gid === this.#requests.gid;
+    const isPresent = this.#gid === this.#requests.nodes.gid;
     const isHeld = isPresent && (await this.#requests.renewals.renew({ name: holding.name, fence, ttlMs }));
     if (!isHeld) throw lost(holding, 'has ended');
     this.#since = since;
@@ -208,7 +208,7 @@ export class Lease {
 async function releaseLease(requests: Requests, holding: Name, fence: number, gid: string | null): Promise<void> {
   const value = { op: 'release', ...holding, fence };
   try {
-    await requests.command({ machine: 'lock', value, gid, lane: 'releases', timeoutMs: RELEASE_MS });
+    await requests.command({ machine: 'lock', value, gid, lane: 'releases' }, { timeoutMs: RELEASE_MS });
   } catch (error) {
     // It has already ended, another owner holds it, or no node answers.
     if (!isPassing(error) && !isPaxmeshError(error, 'key-not-found', 'lock-held', 'precondition-failed')) throw error;
@@ -230,19 +230,12 @@ export function whileHeld(requests: Requests, lease: Lease, ifLock: string): Req
   return {
     renewals: requests.renewals,
     closing: requests.closing,
-    nodeCount: requests.nodeCount,
-    get hasAnswered() {
-      return requests.hasAnswered;
-    },
-    get gid() {
-      return requests.gid;
-    },
-    command: async (command) => {
+    nodes: requests.nodes,
+    command: async (command, options) => {
       lease.check();
-      return requests.command({ ...command, gid: lease.gid, ifLock });
+      return requests.command({ ...command, gid: lease.gid, ifLock }, options);
     },
     read: (line, options) => requests.read(line, options),
-    send: (request) => requests.send(request),
-    stream: (request) => requests.stream(request),
+    send: (request, options) => requests.send(request, options),
   };
 }

@@ -89,7 +89,7 @@ export async function acquireLock(
   checkNumber('waitMs', waitMs, 0);
   const terms = { holding: { name, owner }, ttlMs, signal: either(signal, requests.closing) };
   const deadline = new Deadline(waitMs);
-  const retries = leader?.retries ?? retriesOf(requests, `lock ${name}`);
+  const retries = leader?.retries ?? retriesOf(requests.nodes, `lock ${name}`);
   const failed = waitMs === 0 ? undefined : retries.failed;
   // Keeps its place in line from one request to the next.
   const waiter = randomText();

@@ -73,7 +73,7 @@ async function read(
   signal: AbortSignal | undefined,
 ): Promise<readonly (ReadAnswer | null)[]> {
   const request = { method: 'POST', path: '/reads', lines: keys.map((key) => ({ key })) } as const;
-  const answer = await requests.send({ ...request, timeoutMs: deadline.leftMs, signal });
+  const answer = await requests.send(request, { timeoutMs: deadline.leftMs, signal });
   const replies = repliesIn<ReadAnswer>(answer, keys.length);
   // A busy node might not have read all of them.
   if (replies.some((reply) => isPaxmeshError(reply, 'overloaded')) && deadline.leftMs > PAUSE_MS_MAX) {

@@ -56,7 +56,7 @@ async function* steps<Value>(
 ): AsyncGenerator<readonly Change<Value>[], void> {
   /** The ETags of all keys. */
   const known = new Map<string, string>();
-  let { gid } = requests;
+  let { gid } = requests.nodes;
   let isReady = false;
   let after: string | undefined;
   /** Everything received since `after`, by key. */
@@ -70,8 +70,8 @@ async function* steps<Value>(
   for await (const frame of frames<Frame>(requests, what, request, mirroring)) {
     if (frame.type === 'reset') {
       // After a restore, a different value can have the same ETag.
-      if (gid !== requests.gid) for (const key of known.keys()) known.set(key, '');
-      gid = requests.gid;
+      if (gid !== requests.nodes.gid) for (const key of known.keys()) known.set(key, '');
+      gid = requests.nodes.gid;
       // The node sends all keys again, so the missing ones were deleted.
       arrived = new Map(Array.from(known.keys(), (key) => [key, { type: 'delete', key, reason: 'deleted' }]));
     }

@@ -2,7 +2,7 @@
 import cluster from 'node:cluster';
 import { Server } from 'node:net';
 import { ConfigError } from '../node/config/parsers.js';
-import { AppServer, checkServer, isSecure, portOf, type WebServer } from './app-server.js';
+import { AppServer, checkServer, type WebServer } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { createLog } from './log.js';
 import { NodeEdge } from './node-edge.js';
@@ -33,12 +33,9 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
   checkServer(server);
   const { http = options.tokens !== undefined || options.dashboard === true } = options;
   const prefix = checkedPrefix(options.prefix ?? '/paxmesh');
-  const log = createLog();
-  const place = { log, prefix, isSecure: isSecure(server), port: () => portOf(server) };
-  const runtime = new Runtime({ drainMs: DRAIN_MS, ...options, http }, place);
-  server.once('listening', () => runtime.listening());
+  const runtime = new Runtime({ drainMs: DRAIN_MS, ...options, http }, server, createLog(), prefix);
   const appServer = new AppServer(server, runtime.config.drainMs, runtime);
-  appServer.share(new NodeEdge(runtime, log, prefix, http));
+  appServer.share(new NodeEdge(runtime, http));
   const forgetSignals = closeAtSignal(() => close());
   const closeServer = server.close.bind(server);
   let closed: Promise<void> | null = null;
@@ -68,7 +65,7 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
     await runtime.close();
     throw error;
   }
-  return Object.assign(new EmbeddedNode(runtime, { log, server }), { close });
+  return Object.assign(new EmbeddedNode(runtime), { close });
 }
 
 function mustBeServer(server: unknown): void {

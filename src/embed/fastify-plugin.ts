@@ -2,7 +2,7 @@
 import type { FastifyPluginAsync } from 'fastify';
 import fp from 'fastify-plugin';
 import { ConfigError } from '../node/config/parsers.js';
-import { AppServer, checkServer, isSecure, portOf } from './app-server.js';
+import { AppServer, checkServer } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { createLog } from './log.js';
 import { mount, rootOf } from './mount.js';
@@ -23,13 +23,11 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   const prefix = app.prefix + checkedPrefix(options.prefix ?? '');
   // The logger of `Fastify()` writes nothing, and an operator must see what is wrong.
   const log = app.log.level === undefined ? createLog() : app.log;
-  const place = { log, prefix, isSecure: isSecure(app.server), port: () => portOf(app.server) };
-  const runtime = new Runtime(options, place);
-  app.server.once('listening', () => runtime.listening());
+  const runtime = new Runtime(options, app.server, log, prefix);
   const { drainMs, origins } = runtime.config;
   const server = new AppServer(app.server, drainMs, runtime);
-  const edge = new NodeEdge(runtime, log, prefix, options.http !== false);
-  app.decorate('paxmesh', new EmbeddedNode(runtime, { log, server: app.server }));
+  const edge = new NodeEdge(runtime, options.http !== false);
+  app.decorate('paxmesh', new EmbeddedNode(runtime));
   // For an app that is closed before it is ready.
   app.addHook('onClose', () => runtime.close());
   const root = rootOf(app);

@@ -1,5 +1,5 @@
 // The options of a job. They stay JSON text in commands and in the state, because most jobs of a queue have the same.
-import { BadCommand } from '../../state/format/checks.js';
+import { BadCommand, orBadCommand } from '../../state/format/checks.js';
 import { parseJson } from '../../state/format/json-text.js';
 
 /** Which finished jobs to keep: at most `count`, and none older than `age` seconds. Null means no limit. */
@@ -64,7 +64,8 @@ export function optionsOf(text: string): Options {
 }
 
 function readOptions(text: string): Options {
-  const given = parsedObject(text);
+  const given = orBadCommand(() => parseJson(text));
+  if (given instanceof BadCommand || !isObject(given)) throw new BadCommand('options must be the JSON text of an object');
   const { delay, priority, lifo, attempts, removeOnComplete, removeOnFail, orderingKey, encoding } = given;
   if (typeof orderingKey === 'string' && orderingKey.length > ORDERING_KEY_MAX) {
     throw new BadCommand(`orderingKey must have at most ${ORDERING_KEY_MAX} characters`);
@@ -87,16 +88,6 @@ function readOptions(text: string): Options {
 export function withMembers(text: string, members: object): string {
   const [head, more] = [text.trimEnd().slice(0, -1), JSON.stringify(members).slice(1)];
   return /^\s*\{\s*$/.test(head) ? `${head}${more}` : `${head},${more}`;
-}
-
-function parsedObject(text: string): Readonly<Record<string, unknown>> {
-  try {
-    const parsed = parseJson(text);
-    if (isObject(parsed)) return parsed;
-  } catch {
-    // The error is thrown below.
-  }
-  throw new BadCommand('options must be the JSON text of an object');
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

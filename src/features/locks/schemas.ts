@@ -1,6 +1,7 @@
 // Locks: who holds one, until when, and the fence that proves it.
+import { BadCommand, integer, object, orBadCommand } from '../../state/format/checks.js';
 import type { Static } from 'typebox';
-import { InstanceIdParameter, parseInteger } from '../../http/schemas/parameters.js';
+import { InstanceIdParameter } from '../../http/schemas/parameters.js';
 import { invalidRequest } from '../../http/schemas/problem.js';
 import { KEY_BYTES_MAX, READ, TtlMs } from '../../http/schemas/state.js';
 import { NullableString, Type } from '../../http/schemas/type.js';
@@ -86,20 +87,13 @@ export function lockOrderJson(name: string, { owner, ttlMs, fence, places, waite
   return JSON.stringify({ op: 'renew', ...order, fence });
 }
 
+const RELEASE = object({ fence: integer(0) });
+
 /** The fence is in the body or in the query. Throws invalid-request. */
 export function lockReleaseJson(name: string, body: unknown, query: number | undefined): string {
-  return JSON.stringify({ op: 'release', name, fence: query ?? fenceIn(body) });
+  const given = query === undefined ? orBadCommand(() => RELEASE(body, 'the body')) : { fence: query };
+  if (given instanceof BadCommand) throw invalidRequest('send the fence, as {"fence": 7} in the body or as ?fence=7');
+  return JSON.stringify({ op: 'release', name, fence: given.fence });
 }
 
 export const FenceParameter = { ...InstanceIdParameter, description: 'Instead of the body' };
-
-/** Throws invalid-request. */
-function fenceIn(body: unknown): number {
-  const given = typeof body === 'object' && body !== null ? body : {};
-  const { fence, ...others } = given as { readonly fence?: unknown };
-  const number = parseInteger(String(fence));
-  if (typeof fence !== 'number' || number === null || Object.keys(others).length > 0) {
-    throw invalidRequest('send the fence, as {"fence": 7} in the body or as ?fence=7');
-  }
-  return number;
-}
