@@ -65,7 +65,8 @@ export function optionsOf(text: string): Options {
 
 function readOptions(text: string): Options {
   const given = orBadCommand(() => parseJson(text));
-  if (given instanceof BadCommand || !isObject(given)) throw new BadCommand('options must be the JSON text of an object');
+  if (given instanceof BadCommand || !isObject(given))
+    throw new BadCommand('options must be the JSON text of an object');
   const { delay, priority, lifo, attempts, removeOnComplete, removeOnFail, orderingKey, encoding } = given;
   if (typeof orderingKey === 'string' && orderingKey.length > ORDERING_KEY_MAX) {
     throw new BadCommand(`orderingKey must have at most ${ORDERING_KEY_MAX} characters`);
