@@ -1,10 +1,12 @@
 // Keeps other websites from using this node through a visitor's browser. Refuses requests from other origins and,
 // without tokens, requests for a foreign host name that resolves to this machine (DNS rebinding). A node without tokens
 // must not be behind a proxy, so requests are also refused if they look like that. Nothing here gives anybody a right.
+
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../src/engine/errors.js';
+import type { AccessSettings } from '../src/http/access.js';
 import { passedOn } from '../src/http/passed-on.js';
 
 declare module 'fastify' {
@@ -14,18 +16,10 @@ declare module 'fastify' {
   }
 }
 
-interface BrowserCheckOptions {
-  /** Accept any host name, because clients need a token or another app protects the API. */
-  readonly anyHost: boolean;
-  /** Other machines may use the API although it needs no token. */
-  readonly insecure: boolean;
-  /** Other origins whose pages may use the API. */
-  readonly origins: readonly string[];
-}
-
 export function browserCheck(
   app: FastifyInstance,
-  { anyHost, insecure, origins }: BrowserCheckOptions,
+  anyHost: boolean,
+  { insecure = false, origins = [] }: Partial<AccessSettings>,
 ): (request: FastifyRequest) => PaxmeshError | null {
   const ownName = new URL(app.node.url).hostname;
   const isKnownName = (name: string): boolean =>
