@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cluster } from 'paxmesh';
 import { createTestNode } from 'paxmesh/test';
+import { Paxmesh } from '../../client/src/index.js';
 import { host } from './hosts.js';
 
 const { kv } = cluster;
@@ -50,6 +51,43 @@ test('calls to the own node share no objects with the state, and are checked lik
   const calls = [mine.propose(1, { ifMaster: -1 }), mine.propose('\ud800'), kv.get(7 as never), kv.get('\0')];
   await Promise.all(calls.map((call) => assert.rejects(call, { code: 'invalid-request', outcome: 'none' })));
   await assert.rejects(mine.read('?'.repeat(70_000)), { code: 'value-too-large' });
+});
+
+test('the own node gets arguments as JSON would bring them', async () => {
+  await using node = await createTestNode({
+    machines: [{ name: 'echo', apply: () => ({ result: null }), query: (question) => [typeof question, question] }],
+  });
+  const echo = node.client().machine('echo');
+  const question = { seat: 1 };
+  const answer = echo.read(question as never);
+  question.seat = 2;
+  assert.deepEqual(await answer, ['object', { seat: 1 }]);
+  assert.deepEqual(await echo.read(writtenAs('text')), ['string', 'text']);
+  await kv.put(writtenAs('id'), 1);
+  assert.equal(await kv.get(writtenAs('id')), 1);
+  await assert.rejects(echo.read('é'.repeat(40_000)), { code: 'value-too-large' });
+  const deep = JSON.parse(`${'['.repeat(600)}${']'.repeat(600)}`);
+  for (const json of [deep, undefined]) {
+    await assert.rejects(echo.propose(writtenAs(json)), { code: 'invalid-request', outcome: 'none' });
+    await assert.rejects(node.client().propose(writtenAs(json)), { code: 'invalid-request', outcome: 'none' });
+  }
+});
+
+/** Returns an object like the id or the model of a database library. */
+function writtenAs(json: unknown): never {
+  return Object.create({ toJSON: () => json }) as never;
+}
+
+test('an argument that JSON cannot write fails no other call of the same request', async () => {
+  const app = await host({ insecure: true });
+  const urls = await app.listen({ port: 0, host: '127.0.0.1' });
+  await app.paxmesh.whenReady();
+  const client = new Paxmesh({ urls });
+  const big = 1n as never;
+  const calls = [client.kv.get('a'), client.kv.get(big), client.kv.put('b', 1), client.propose(1, { ifMaster: big })];
+  const outcomes = (await Promise.allSettled(calls)).map(({ status }) => status);
+  await client.close();
+  assert.deepEqual(outcomes, ['fulfilled', 'rejected', 'fulfilled', 'rejected']);
 });
 
 test('without a node, the cause of a failed call says what to do', async () => {
