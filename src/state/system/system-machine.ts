@@ -35,18 +35,14 @@ export abstract class SystemMachine<Row, Command> implements StateMachine {
     this.#check = check;
   }
 
-  protected read(draft: Draft): Command | null {
-    return readSystemCommand<Command>(draft, this.#check);
-  }
-
   protected abstract change(command: Command, context: ApplyContext): Applied;
 
   checkDraft(draft: Draft): Draft | Rejected {
-    return this.read(draft) === null ? UNREADABLE : draft;
+    return readSystemCommand<Command>(draft, this.#check) === null ? UNREADABLE : draft;
   }
 
   apply(draft: Draft, context: ApplyContext): Applied {
-    const command = this.read(draft);
+    const command = readSystemCommand<Command>(draft, this.#check);
     return command === null ? UNREADABLE : this.change(command, context);
   }
 
