@@ -10,6 +10,7 @@ import { SessionStore } from 'paxmesh/express-session';
 import type { Facts, Kind, Note, State } from './history.js';
 
 const { PAXMESH_NODE: id = '', PAXMESH_LISTEN = '', PAXMESH_STORE, RECORDS = '', CLOCK_MS = '0', STALE } = process.env;
+const THINK_MS = Number(process.env['THINK_MS'] ?? 50);
 /** The registers that all servers write and read. */
 const NAMES = ['x', 'y'];
 const LOCK_MS = 2000;
@@ -206,7 +207,7 @@ app.post('/work', async () => {
   const loop = async (work: () => Promise<unknown>) => {
     while (isWorking) {
       await work();
-      await pause(Math.random() * 100);
+      await pause(Math.random() * 2 * THINK_MS);
     }
   };
   working = Promise.all(Object.values(WORK).map(loop));

@@ -1,9 +1,10 @@
 // Checks what the servers of the app have recorded. Porcupine, the checker of etcd's own tests, decides whether there is an order in
 // which all calls make sense (porcupine/main.go). Everything else is compared with the last state.
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 
 /** What a call does to the thing that it names. */
 export type Kind = 'read' | 'write' | 'swap' | 'add' | 'append' | 'lock' | 'unlock';
@@ -110,9 +111,15 @@ export function missingGo(): string | null {
   return status === 0 ? null : `go can't build the checker: ${stderr.trim()}`;
 }
 
-/** Throws if no order of the operations explains their answers. */
-export function checkOrder({ operations }: History, picture: string): void {
+/**
+ * Rejects if no order of the operations explains their answers. It can take minutes, so it must not block this process, which
+ * would then send its next requests on connections that the servers have closed.
+ */
+export async function checkOrder({ operations }: History, picture: string): Promise<void> {
   const input = operations.map((operation) => `${JSON.stringify(operation)}\n`).join('');
-  const checked = spawnSync('go', ['run', '.', picture], { cwd: CHECKER, input, encoding: 'utf8', maxBuffer: 2 ** 26 });
-  assert.equal(checked.status, 0, `Porcupine finds no order for ${checked.stdout}${checked.stderr}; see ${picture}`);
+  const checked = promisify(execFile)('go', ['run', '.', picture], { cwd: CHECKER, maxBuffer: 2 ** 26 });
+  checked.child.stdin?.end(input);
+  await checked.catch(({ stdout, stderr }: { readonly stdout: string; readonly stderr: string }) =>
+    assert.fail(`Porcupine finds no order for ${stdout}${stderr}; see ${picture}`),
+  );
 }

@@ -14,13 +14,19 @@ const NODES_MAX = {
   'Redis pause': 2,
   'Redis disconnect': 3,
   'full Redis': 3,
+  'slow link': 3,
+  'lossy link': 3,
+  'cut link': 1,
+  'link for small packets': 2,
+  'long partition': 1,
 } as const;
 
 export type FaultKind = keyof typeof NODES_MAX;
 
-export function faultKinds(hasRedis: boolean, hasVolumes: boolean): readonly FaultKind[] {
+export function faultKinds(hasRedis: boolean, hasVolumes: boolean, hasNamespaces: boolean): readonly FaultKind[] {
   return (Object.keys(NODES_MAX) as FaultKind[]).filter((kind) => {
     if (kind.includes('Redis')) return hasRedis;
+    if (kind.includes('link') || kind === 'long partition') return hasNamespaces;
     if (kind === 'lost disk') return !hasRedis;
     return hasVolumes || (kind !== 'full disk' && kind !== 'power cut');
   });
@@ -56,7 +62,14 @@ function drawFault(random: Random, ids: readonly string[], kinds: readonly Fault
   const rest = [...ids];
   const count = 1 + random.below(NODES_MAX[kind]);
   const nodes = Array.from({ length: count }, () => rest.splice(random.below(rest.length), 1)).flat();
+  return { kind, nodes: nodes.sort(), holdMs: Math.round(drawHoldMs(random, kind, isLast)) };
+}
+
+function drawHoldMs(random: Random, kind: FaultKind, isLast: boolean): number {
+  // After this long, TCP waits many seconds before it retransmits.
+  if (kind === 'long partition') return random.between(15_000, 40_000);
+  // A bad link must last until connections time out.
+  if (kind.includes('link')) return random.between(3000, 15_000);
   // The last fault lasts longer than a lease.
-  const holdMs = Math.round(isLast ? random.between(1500, 4000) : random.between(0, 1000));
-  return { kind, nodes: nodes.sort(), holdMs };
+  return isLast ? random.between(1500, 4000) : random.between(0, 1000);
 }

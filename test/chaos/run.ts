@@ -1,12 +1,15 @@
 // Runs chaos tests with `npm run chaos`.
+import { inspect } from 'node:util';
 import { fail, parseCount, parseOptions, print } from '../../scripts/program.js';
 import { missingGo } from './history.js';
+import { Machines, namespaceFault } from './machines.js';
 import { drawRounds, type Fault, type FaultKind, faultKinds } from './plan.js';
 import { STORE_KINDS } from './stores.js';
 import { IDS, Trial } from './trial.js';
 import { volumeFault } from './volume.js';
 
-const USAGE = `usage: npm run chaos -- [--store embedded|redis] [--seed N] [--minutes N] [--without-porcupine | --plant-mistake]
+const USAGE = `usage: npm run chaos -- [--store embedded|redis] [--namespaces] [--seed N] [--minutes N] [--think-ms N]
+                       [--without-porcupine | --plant-mistake]
 
 Runs three servers of an app on this machine, with a node in each. They use objects, jobs, locks, keys, sessions and messages, and
 clients write through all of them, while faults strike: kills, pauses, partitions, full disks and power cuts. After each round
@@ -15,8 +18,11 @@ of all calls that explains their answers. The first violation ends the run with 
 
   --store      where the nodes keep their logs (default embedded). With redis, each has a server of its own, which is killed,
                paused, disconnected and filled, too
+  --namespaces gives each server its own network namespace, as if it were another machine, and also delays, reorders and drops
+               the packets between them. Needs Linux, root and iproute2
   --seed N     selects the faults of the first cluster; the next cluster takes the next seed (default 1)
   --minutes N  begins no new round after this time, but runs at least one (default 10)
+  --think-ms N makes each client wait this long between its calls, for a machine that has other work
   --without-porcupine
                doesn't check the order of calls, so that Go isn't needed
   --plant-mistake
@@ -29,6 +35,8 @@ const ROUNDS_PER_CLUSTER = 6;
 
 const values = parseOptions(USAGE, {
   store: { type: 'string', default: 'embedded' },
+  namespaces: { type: 'boolean', default: false },
+  'think-ms': { type: 'string' },
   seed: { type: 'string', default: '1' },
   minutes: { type: 'string', default: '10' },
   'without-porcupine': { type: 'boolean', default: false },
@@ -39,17 +47,23 @@ const store =
   STORE_KINDS.find((kind) => kind === values.store) ?? fail(`--store must be embedded or redis, not ${values.store}`);
 const minutes = Number(values.minutes);
 if (!(minutes > 0)) fail(`--minutes must be a number above 0, not ${values.minutes}`);
+const thinkMs = values['think-ms'] === undefined ? undefined : parseCount('think-ms', values['think-ms']);
+const hasNamespaces = values.namespaces;
+if (hasNamespaces && store === 'redis') fail('--namespaces only works with --store embedded');
+const noNamespaces = hasNamespaces ? await namespaceFault() : null;
+if (noNamespaces !== null) fail(`--namespaces needs Linux, root and iproute2: ${noNamespaces}`);
 
 const lacks = values['without-porcupine'] ? null : missingGo();
 if (lacks !== null) fail(lacks);
 
 const until = performance.now() + minutes * 60_000;
 const missing = volumeFault();
-const kinds = faultKinds(store === 'redis', missing === null);
+const kinds = faultKinds(store === 'redis', missing === null, hasNamespaces);
 if (missing !== null) print(`without full disks and power cuts, because no file system can be mounted: ${missing}`);
 
 const counts = new Map<FaultKind, number>(kinds.map((kind) => [kind, 0]));
 const totals = { rounds: 0, calls: 0, acknowledged: 0, refused: 0, storeUnavailable: 0, unknown: 0, violations: 0 };
+const packets = { delivered: 0, dropped: 0 };
 let longest = { gapMs: 0, where: '' };
 
 for (let seed = firstSeed; isTimeLeft() && totals.violations === 0; seed++) await runCluster(seed);
@@ -58,6 +72,7 @@ const faults = [...counts].map(([kind, count]) => `${kind} ${count}`).join(', ')
 print(
   `${totals.rounds} rounds; faults: ${faults}; ${totals.acknowledged} acknowledged, ${totals.refused} refused ` +
     `(${totals.storeUnavailable} with store-unavailable), ${totals.unknown} unknown; ${totals.calls} calls of the app; ` +
+    (hasNamespaces ? `${packets.delivered} packets delivered, ${packets.dropped} dropped; ` : '') +
     `${totals.violations} violations; ` +
     `longest time without a commit: ${seconds(longest.gapMs)}${longest.where}`,
 );
@@ -69,7 +84,14 @@ function isTimeLeft(): boolean {
 
 async function runCluster(seed: number): Promise<void> {
   const hasGo = !values['without-porcupine'];
-  const trial = await Trial.start({ store, hasVolumes: missing === null, hasGo, isStale: values['plant-mistake'] });
+  const trial = await Trial.start({
+    store,
+    hasVolumes: missing === null,
+    hasNamespaces,
+    thinkMs,
+    hasGo,
+    isStale: values['plant-mistake'],
+  });
   const rounds = drawRounds(seed, IDS, kinds);
   let round = 1;
   try {
@@ -84,9 +106,9 @@ async function runCluster(seed: number): Promise<void> {
     }
   } catch (error) {
     totals.violations++;
-    print(`\nVIOLATION with seed ${seed} in round ${round}: ${error instanceof Error ? error.stack : error}`);
+    print(`\nVIOLATION with seed ${seed} in round ${round}: ${inspect(error)}`);
     print(
-      `\nevidence: ${trial.directory} and ${trial.cluster.directory}\nagain: npm run chaos -- --store ${store} --seed ${seed}\n`,
+      `\nevidence: ${trial.directory} and ${trial.cluster.directory}\nagain: npm run chaos -- ${hasNamespaces ? '--namespaces' : `--store ${store}`} --seed ${seed}\n`,
     );
   }
   const { acknowledged, refused, storeUnavailable, unknown } = trial.figures;
@@ -96,6 +118,11 @@ async function runCluster(seed: number): Promise<void> {
   totals.storeUnavailable += storeUnavailable;
   totals.unknown += unknown;
   await trial.close(totals.violations > 0);
+  const { network } = trial.cluster;
+  if (network instanceof Machines) {
+    packets.delivered += network.packets.delivered;
+    packets.dropped += network.packets.dropped;
+  }
 }
 
 function textOf({ kind, nodes, holdMs }: Fault): string {

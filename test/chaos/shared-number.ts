@@ -110,10 +110,12 @@ export class NumberLoad {
   unknown = 0;
   readonly #number: SharedNumber;
   readonly #urls: readonly string[];
+  readonly #thinkMs: number;
   #running: Promise<unknown> = Promise.resolve();
   #isStopping = false;
 
-  constructor(number: SharedNumber, urls: readonly string[]) {
+  constructor(number: SharedNumber, urls: readonly string[], thinkMs = THINK_MS) {
+    this.#thinkMs = thinkMs;
     this.#number = number;
     this.#urls = urls;
   }
@@ -177,7 +179,7 @@ export class NumberLoad {
         if (raised?.outcome === 'unknown') this.unknown++;
         at++;
       }
-      await pause(THINK_MS);
+      await pause(this.#thinkMs);
     }
   }
 

@@ -12,7 +12,9 @@ import { isolate } from '../cluster/network.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
 import { verify } from '../cluster/verify.js';
 import { checkOrder, checkStates, readHistory, type State } from './history.js';
-import type { Fault } from './plan.js';
+import { Machines } from './machines.js';
+import type { Fault, FaultKind } from './plan.js';
+import type { Link } from './router.js';
 import { NumberLoad, REGISTER, SUM } from './shared-number.js';
 import { type StoreKind, Stores } from './stores.js';
 
@@ -24,6 +26,14 @@ const CLOCKS_MS: Readonly<Record<string, number>> = { a: 0, b: 3_600_000, c: -3_
 const PROGRESS = 30;
 /** Values that use up, in two or three seconds, the 32 MB that a node has reserved before its disk is full. */
 const LARGE = { padding: 1_000_000, clients: 4, thinkMs: 200, timeoutMs: 1000 };
+
+/** What these faults do to the links of their servers, in both directions. */
+const BAD_LINKS: Partial<Record<FaultKind, Partial<Link>>> = {
+  'slow link': { delayMs: 100, jitterMs: 200 },
+  'lossy link': { loss: 0.2 },
+  // Heartbeats get through but values don't, as when a router has the wrong MTU.
+  'link for small packets': { bytesMax: 300 },
+};
 
 export interface TrialFigures {
   readonly acknowledged: number;
@@ -37,6 +47,10 @@ export interface TrialOptions {
   readonly store: StoreKind;
   /** Whether each store can have a file system of its own. */
   readonly hasVolumes: boolean;
+  /** Whether each server has a network namespace. */
+  readonly hasNamespaces?: boolean;
+  /** Time that each client waits between its calls. */
+  readonly thinkMs?: number | undefined;
   /** Whether Porcupine can check the calls of the app. */
   readonly hasGo?: boolean;
   /** Makes the app read old values, which Porcupine must notice. */
@@ -52,31 +66,38 @@ export class Trial {
   readonly #numbers: readonly NumberLoad[];
   readonly #followers: readonly FeedFollower[];
   readonly #killed = new Set<NodeProcess>();
-  readonly #hasGo: boolean;
+  readonly #options: TrialOptions;
   /** Number of calls that the app has recorded. */
   operations = 0;
 
-  private constructor(directory: string, stores: Stores, cluster: Cluster, hasGo: boolean) {
+  private constructor(directory: string, stores: Stores, cluster: Cluster, options: TrialOptions) {
     this.directory = directory;
-    this.#hasGo = hasGo;
+    this.#options = options;
     this.#stores = stores;
     this.cluster = cluster;
-    this.#numbers = [SUM, REGISTER].map((number) => new NumberLoad(number, cluster.urls));
+    this.#numbers = [SUM, REGISTER].map((number) => new NumberLoad(number, cluster.urls, options.thinkMs));
     this.#followers = cluster.nodes.map(({ url }, place) => {
       const options = { url, everything: true };
       return place === 0 ? new StreamFollower(options) : new SocketFollower(options);
     });
   }
 
-  static async start({ store, hasVolumes, hasGo = false, isStale = false }: TrialOptions): Promise<Trial> {
+  static async start(options: TrialOptions): Promise<Trial> {
+    const { store, hasVolumes, hasNamespaces, thinkMs, isStale } = options;
     const directory = mkdtempSync(join(tmpdir(), 'paxmesh-chaos-'));
     const stores = await Stores.open(store, directory, IDS, hasVolumes);
     const records = join(directory, 'records');
     mkdirSync(records);
-    const env = { PAXMESH_LEASE_MS: '1000', RECORDS: records, ...(isStale && { STALE: 'yes' }) };
+    const env = {
+      PAXMESH_LEASE_MS: '1000',
+      RECORDS: records,
+      ...(thinkMs !== undefined && { THINK_MS: String(thinkMs) }),
+      ...(isStale && { STALE: 'yes' }),
+    };
     const envOf = (id: string) => ({ PAXMESH_STORE: stores.urlOf(id), CLOCK_MS: String(CLOCKS_MS[id]) });
-    const cluster = await Cluster.make({ chaos: true, env, envOf, program: [APP] });
-    const trial = new Trial(directory, stores, cluster, hasGo);
+    const network = hasNamespaces ? await Machines.start(IDS) : null;
+    const cluster = await Cluster.make({ chaos: true, network, env, envOf, program: [APP] });
+    const trial = new Trial(directory, stores, cluster, options);
     try {
       cluster.startAll();
       await cluster.untilReady();
@@ -107,8 +128,9 @@ export class Trial {
   /** Causes the faults, ends them and verifies the history. Returns the longest time without an acknowledgement, in milliseconds. */
   async round(faults: readonly Fault[]): Promise<number> {
     const { urls } = this.cluster;
-    const keyed = this.#load(new Load({ urls, clients: 3, retries: true, timeoutMs: 1000 }));
-    const unkeyed = this.#load(new Load({ urls, clients: 3, timeoutMs: 1000 }));
+    const clients = { urls, clients: 3, timeoutMs: 1000, thinkMs: this.#options.thinkMs };
+    const keyed = this.#load(new Load({ ...clients, retries: true }));
+    const unkeyed = this.#load(new Load(clients));
     const large: Load[] = [];
     for (const number of this.#numbers) number.start();
     await this.#tellApps('work');
@@ -146,7 +168,7 @@ export class Trial {
       return (await readStates()).every(({ orders, done }) => Object.keys(orders).every((order) => order in done));
     });
     checkStates(history, await readStates());
-    if (this.#hasGo) checkOrder(history, join(this.directory, 'history.html'));
+    if (this.#options.hasGo) await checkOrder(history, join(this.directory, 'history.html'));
     this.operations = history.operations.length;
   }
 
@@ -175,13 +197,16 @@ export class Trial {
     const { network } = this.cluster;
     assert.ok(network !== null);
     const others = IDS.filter((id) => !ids.includes(id));
-    if (kind === 'kill') this.#kill(nodes);
+    const badLink = BAD_LINKS[kind];
+    if (badLink !== undefined) this.#degrade(ids, badLink);
+    else if (kind === 'kill') this.#kill(nodes);
     else if (kind === 'lost disk') {
       this.#kill(nodes);
       for (const node of nodes) await node.untilExit();
       for (const id of ids) stores.loseDisk(id);
     } else if (kind === 'pause') for (const node of nodes) node.signal('SIGSTOP');
-    else if (kind === 'partition') for (const id of ids) isolate(network, id, others);
+    else if (kind.endsWith('partition')) for (const id of ids) isolate(network, id, others);
+    else if (kind === 'cut link') for (const id of ids) isolate(network, id, [nextOf(id)]);
     else if (kind === 'one-way cut') for (const id of ids) for (const other of others) network.stop(id, other);
     else if (kind === 'full disk') for (const id of ids) stores.fillDisk(id);
     else if (kind === 'Redis kill') for (const id of ids) await stores.killRedis(id);
@@ -191,8 +216,18 @@ export class Trial {
     else {
       // The nodes are paused first, because they must not send anything after the cut.
       for (const node of nodes) node.signal('SIGSTOP');
+      // A machine without power doesn't close its connections.
+      if (network instanceof Machines) this.#degrade(ids, { loss: 1 });
       for (const id of ids) await stores.cutPower(id);
       this.#kill(nodes);
+    }
+  }
+
+  #degrade(ids: readonly string[], fault: Partial<Link>): void {
+    const { network } = this.cluster;
+    assert.ok(network instanceof Machines);
+    for (const from of IDS) {
+      for (const to of IDS) if (ids.includes(from) || ids.includes(to)) network.degrade(from, to, fault);
     }
   }
 
@@ -220,4 +255,8 @@ export class Trial {
     const inside = times.filter((time) => time > from && time < until).sort((a, b) => a - b);
     return [...inside, until].reduce((gap, time, place) => Math.max(gap, time - (inside[place - 1] ?? from)), 0);
   }
+}
+
+function nextOf(id: string): string {
+  return IDS[(IDS.indexOf(id) + 1) % IDS.length] ?? id;
 }

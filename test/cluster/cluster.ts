@@ -18,6 +18,8 @@ export interface ClusterOptions {
   readonly program?: readonly string[] | undefined;
   /** Puts a network that can be cut between the nodes. */
   readonly chaos?: boolean;
+  /** Replaces that network. */
+  readonly network?: Network | null;
 }
 
 /** The default time limit of calls. A busy machine may stall for longer than the usual five seconds. */
@@ -44,7 +46,7 @@ export class Cluster {
   static async make(options: ClusterOptions = {}): Promise<Cluster> {
     const { nodes: count = 3, env = {}, envOf = () => ({}), program, chaos = false } = options;
     const directory = await mkdtemp(join(tmpdir(), 'paxmesh-cluster-'));
-    const network = chaos ? (host?.network ?? new ChaosNetwork()) : null;
+    const network = options.network ?? (chaos ? (host?.network ?? new ChaosNetwork()) : null);
     const cluster = new Cluster(directory, [], network);
     try {
       const places: (Place & { readonly id: string })[] = [];
@@ -53,7 +55,7 @@ export class Cluster {
         places.push({ id, ...(await (network === null ? onLoopback() : network.place(id))) });
       }
       const members = places.map(({ id, url }) => `${id}=${url}`).join(',');
-      for (const { id, listen, url } of places) {
+      for (const { id, listen, url, wrapper = [] } of places) {
         const own = {
           PAXMESH_MEMBERS: members,
           PAXMESH_LISTEN: listen,
@@ -61,7 +63,9 @@ export class Cluster {
           PAXMESH_STORE: `embedded:${join(directory, id)}`,
         };
         const settings = { ...PATIENT, ...own, ...env, ...envOf(id) };
-        cluster.nodes.push(new NodeProcess(id, Number(new URL(url).port), directory, settings, [], program));
+        const node = new NodeProcess(id, Number(new URL(url).port), directory, settings, [], program);
+        node.wrapper = wrapper;
+        cluster.nodes.push(node);
       }
       return cluster;
     } catch (error) {

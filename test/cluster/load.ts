@@ -24,7 +24,7 @@ export interface LoadOptions {
   /** Retries each value with its idempotency key on the next node until it is acknowledged. Otherwise a client never changes its node. */
   readonly retries?: boolean;
   readonly timeoutMs?: number;
-  readonly thinkMs?: number;
+  readonly thinkMs?: number | undefined;
   /** Bytes of padding in each value. */
   readonly padding?: number;
 }

@@ -6,6 +6,8 @@ export interface Place {
   readonly listen: string;
   /** URL under which the other nodes reach it. */
   readonly url: string;
+  /** Command that runs a program where the node has this address. */
+  readonly wrapper?: readonly string[];
 }
 
 export interface Network {

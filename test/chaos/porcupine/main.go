@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sort"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -21,6 +22,8 @@ type operation struct {
 	Value    any
 	Expected any
 	Done     bool
+	// For an add with an unknown outcome, how many others of those were called before it.
+	rank int
 }
 
 // One thing that operations read and change.
@@ -29,6 +32,8 @@ type state struct {
 	// The last fence of a lock. Fences, numbers and positions in the log only rise.
 	number float64
 	isHeld bool
+	// How many adds with an unknown outcome have taken effect.
+	unknownAdds int
 }
 
 func step(now state, op operation) (bool, state) {
@@ -36,7 +41,7 @@ func step(now state, op operation) (bool, state) {
 	number, _ := op.Value.(float64)
 	switch op.Kind {
 	case "read":
-		return !isKnown || now.value == op.Value, now
+		return now.value == op.Value, now
 	case "write":
 		return true, state{value: op.Value}
 	case "swap":
@@ -48,12 +53,15 @@ func step(now state, op operation) (bool, state) {
 		}
 		return true, now
 	case "add":
-		return !isKnown || number == now.number+1, state{number: now.number + 1}
+		if isKnown {
+			return number == now.number+1, state{number: number, unknownAdds: now.unknownAdds}
+		}
+		// These are interchangeable, so trying them in the order of their calls is enough. Otherwise, each one doubles the search.
+		return op.rank == now.unknownAdds, state{number: now.number + 1, unknownAdds: now.unknownAdds + 1}
 	case "append":
-		return !isKnown || number > now.number, state{number: max(number, now.number)}
+		return number > now.number, state{number: number}
 	case "lock":
-		// Nobody has a lock whose request got no answer: it ends after its time to live.
-		return !isKnown || !now.isHeld && number > now.number, state{number: max(number, now.number), isHeld: isKnown || now.isHeld}
+		return !now.isHeld && number > now.number, state{number: number, isHeld: true}
 	case "unlock":
 		return now.isHeld && number == now.number, state{number: now.number}
 	}
@@ -98,8 +106,20 @@ func main() {
 		end := int64(1) << 62
 		if op.Return != nil {
 			end = int64(*op.Return * 1e6)
+		} else if op.Kind == "read" || op.Kind == "append" || op.Kind == "lock" {
+			// Without an answer, these fit anywhere and change nothing that is checked: nobody holds such a lock.
+			continue
 		}
 		history = append(history, porcupine.Operation{Input: op, Call: int64(op.Call * 1e6), Return: end})
+	}
+	sort.Slice(history, func(a, b int) bool { return history[a].Call < history[b].Call })
+	rank := 0
+	for place := range history {
+		if op := history[place].Input.(operation); op.Kind == "add" && op.Return == nil {
+			op.rank = rank
+			history[place].Input = op
+			rank++
+		}
 	}
 	result, info := porcupine.CheckOperationsVerbose(model, history, 5*time.Minute)
 	fmt.Printf("%d operations: %s\n", len(history), result)
