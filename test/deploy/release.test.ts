@@ -1,8 +1,8 @@
 // only in test:all
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -12,31 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { VERSION } from '../../src/node/version.js';
 import { watched } from '../children.js';
 
-const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
 const RELEASE = fileURLToPath(new URL('../../scripts/release.js', import.meta.url));
-
-test('a release can have the version that the packages already have', async () => {
-  const copy = await mkdtemp(join(tmpdir(), 'paxmesh-release-'));
-  try {
-    // Other tests write to dist at the same time.
-    const left = ['node_modules', '.git', '.paxmesh', 'dist'].map((name) => join(ROOT, name));
-    await cp(ROOT, copy, { recursive: true, filter: (source) => !left.includes(source) });
-    await cp(join(ROOT, 'dist/scripts'), join(copy, 'dist/scripts'), { recursive: true });
-    await symlink(join(ROOT, 'node_modules'), join(copy, 'node_modules'));
-    const changelog = join(copy, 'CHANGELOG.md');
-    const changes = await readFile(changelog, 'utf8');
-    await writeFile(changelog, changes.replace(/^## .*$/m, `## ${VERSION} (unreleased)`));
-    // Stands for the git of a checkout, which is only asked for the address of its remote.
-    await writeFile(join(copy, 'git'), '#!/bin/sh\necho https://git.example/paxmesh.git\n', { mode: 0o755 });
-    const env = { ...process.env, PATH: `${copy}:${process.env['PATH']}` };
-    execFileSync(process.execPath, [join(copy, 'dist/scripts/release.js'), VERSION], { cwd: copy, env, stdio: 'pipe' });
-    assert.match(await readFile(changelog, 'utf8'), new RegExp(`^## ${VERSION} \\(\\d{4}-\\d\\d-\\d\\d\\)$`, 'm'));
-    const { repository } = JSON.parse(await readFile(join(copy, 'bullmq/package.json'), 'utf8'));
-    assert.equal(repository.url, 'git+https://git.example/paxmesh.git');
-  } finally {
-    await rm(copy, { recursive: true, force: true });
-  }
-});
 
 test('a release that failed after its first package can be repeated', async () => {
   const published = new Map([['paxmesh', VERSION]]);

@@ -18,11 +18,14 @@ const NODE_LINE = /http:\/\/127\.0\.0\.1:(\d+) +pid (\d+)/g;
 interface Options {
   /** The first program of the page goes to the nodes. */
   readonly machines?: boolean;
+  /** The program that starts the cluster. */
+  readonly dev?: readonly string[];
   readonly settings?: Readonly<Record<string, string>>;
 }
 
 /** Checks that every command of this page prints what the page shows. */
-export async function runPage(document: string, { machines = false, settings = {} }: Options = {}): Promise<void> {
+export async function runPage(document: string, options: Options = {}): Promise<void> {
+  const { machines = false, dev = [CLI, 'dev'], settings = {} } = options;
   const markdown = readFileSync(join(ROOT, document), 'utf8');
   const examples = [...examplesOf(markdown), ...pastedIn(markdown)];
   assert.ok(examples.length > 1);
@@ -31,7 +34,8 @@ export async function runPage(document: string, { machines = false, settings = {
   const env = cleanEnvironment({ CURL_HOME: directory, ...settings });
   const [, program = ''] = /^```js\n([\s\S]*?)^```$/m.exec(markdown) ?? [];
   if (machines) writeFileSync(join(directory, 'machines.mjs'), program);
-  const cluster = await startCluster(directory, env, machines ? ['--machines', join(directory, 'machines.mjs')] : []);
+  const flags = machines ? ['--machines', join(directory, 'machines.mjs')] : [];
+  const cluster = await startCluster(directory, env, [...dev, ...flags]);
   const shell = new Shell({ cwd: ROOT, env: { ...env, PAXMESH_URL: urlsOf(cluster) } });
   try {
     for (const example of examples) {
@@ -54,9 +58,9 @@ interface Cluster {
   stop(): Promise<void>;
 }
 
-async function startCluster(directory: string, env: NodeJS.ProcessEnv, options: readonly string[]): Promise<Cluster> {
+async function startCluster(directory: string, env: NodeJS.ProcessEnv, command: readonly string[]): Promise<Cluster> {
   const port = await freePorts(3);
-  const args = [CLI, 'dev', '--port', String(port), '--data', join(directory, 'data'), ...options];
+  const args = [...command, '--port', String(port), '--data', join(directory, 'data')];
   const child = watched(spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'inherit'] }));
   let text = '';
   for await (const piece of child.stdout.setEncoding('utf8').iterator({ destroyOnReturn: false })) {
