@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
 import { Paxmesh } from '../../client/src/index.js';
 import { host } from '../embed/hosts.js';
+import { inWorld } from '../world/tests.js';
+
+const { test } = inWorld();
 
 test('a client that knows the cluster waits for the end of an outage before it leads', async () => {
   const app = await host({}, { forceCloseConnections: true });
@@ -23,4 +25,5 @@ test('a client that knows the cluster waits for the end of an outage before it l
   isDown = false;
   assert.equal(await led, 'led');
   await paxmesh.close();
+  await app.close();
 });

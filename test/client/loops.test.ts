@@ -1,4 +1,5 @@
 // The rule for all loops, on simulated time: a node restarts, refuses or hides behind a proxy, and comes back.
+// only in test:all
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { format } from 'node:util';

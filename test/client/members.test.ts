@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Paxmesh } from '../../client/src/index.js';
+import { clock } from '../../client/src/platform.js';
 
 interface Standin {
   readonly url: string;
@@ -40,6 +41,12 @@ async function standIn(name: string, gid: string, members: () => readonly string
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, asked, close };
 }
 
+/** Moves the client's clock forward, because it only asks for the members after five seconds. */
+function skipToMembers(context: TestContext): void {
+  const { now } = clock;
+  context.mock.method(clock, 'now', () => now() + 5000);
+}
+
 test('a client goes on with members that it was not told of, and not with a node of another cluster', async (t) => {
   const foreign = await standIn('foreign', 'gid-2');
   const later = await standIn('later', 'gid-1');
@@ -48,6 +55,7 @@ test('a client goes on with members that it was not told of, and not with a node
     for (const node of [foreign, later, named]) node.close();
   });
   const paxmesh = new Paxmesh({ urls: named.url, token: 'secret' });
+  skipToMembers(t);
   while (!named.asked.some((path) => path.endsWith('/members'))) {
     assert.equal(await paxmesh.kv.get('a'), 'named');
     await pause(100);
@@ -65,12 +73,13 @@ test('a client that was told of an address with a path does not look for others'
   t.after(() => {
     for (const each of [node, other]) each.close();
   });
-  const paxmesh = new Paxmesh({ urls: `${node.url}/paxmesh`, timeoutMs: 500 });
+  const paxmesh = new Paxmesh({ urls: `${node.url}/paxmesh` });
+  skipToMembers(t);
   while (!node.asked.some((path) => path.endsWith('/members'))) {
     await paxmesh.kv.get('a');
     await pause(100);
   }
   node.close();
-  await assert.rejects(paxmesh.kv.get('a'), { code: 'unreachable' });
+  await assert.rejects(paxmesh.kv.get('a', { timeoutMs: 500 }), { code: 'unreachable' });
   assert.deepEqual(other.asked, []);
 });

@@ -7,6 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { exchange } from '../../client/src/exchange.js';
 import { httpFetch } from '../../client/src/http-fetch.js';
 import { Paxmesh } from '../../client/src/index.js';
+import { clock } from '../../client/src/platform.js';
 
 async function urlOf(context: TestContext, server: Server): Promise<string> {
   const sockets = new Set<Socket>();
@@ -59,9 +60,14 @@ test('a request that was cut before it had a connection has no effect', async (t
 });
 
 test('a write that a node may have received has an unknown outcome', async (t) => {
-  const silent = await serve(t, () => undefined);
-  const { kv } = new Paxmesh({ urls: `http://${silent}`, timeoutMs: 300 });
-  await assert.rejects(kv.put('key', 1), { code: 'unreachable', outcome: 'unknown' });
+  // The time is up when the request has arrived, however long that takes.
+  let timeOut = (): void => undefined;
+  t.mock.method(clock, 'setTimeout', (work: () => void) => {
+    timeOut = work;
+  });
+  const silent = await serve(t, () => timeOut());
+  const request = { url: `http://${silent}`, method: 'POST', headers: {}, timeoutMs: 100 };
+  await assert.rejects(exchange(httpFetch() ?? fetch, request), { code: 'unreachable', outcome: 'unknown' });
 });
 
 test('calls are repeated and given up although a test of the app has replaced the timers', async (t) => {

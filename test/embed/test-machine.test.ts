@@ -6,12 +6,22 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { test } from 'node:test';
+import { after, before, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { ClassicLevel } from 'classic-level';
 import { jsonDraft, type StateMachine } from '../../src/state/state-machine.js';
 import { testMachine } from '../../src/test.js';
+
+// testMachine checks fewer states when it runs out of time, so the time only passes when it looks at the clock.
+before(() => {
+  let nowMs = performance.now();
+  performance.now = () => {
+    nowMs += 0.01;
+    return nowMs;
+  };
+});
+after(() => Reflect.deleteProperty(performance, 'now'));
 
 const ROOT = join(import.meta.dirname, '..', '..', '..');
 const COMMANDS = ['tea', 'café', 'milk', 'rum'];

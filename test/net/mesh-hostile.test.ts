@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import { syncBuiltinESMExports } from 'node:module';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, type TestContext, test } from 'node:test';
+import timers from 'node:timers';
 import { ask } from '../../src/conformance/transport.js';
 import type { PeerMessage } from '../../src/engine/messages.js';
-import { stretchSecret } from '../../src/net/handshake.js';
-import { FRAME_BYTES_MAX, MeshNode, type RawOptions, RawPeer, until } from './mesh-world.js';
+import { FRAME_BYTES_MAX, keyOf, MeshNode, type RawOptions, RawPeer, until } from './mesh-world.js';
 import { withLaterType } from './messages.js';
 
 const SECRET = 'the secret of this cluster';
@@ -18,7 +19,7 @@ describe('the mesh and misbehaving peers', () => {
   const raws: RawPeer[] = [];
 
   beforeEach(async () => {
-    node = (await MeshNode.start('m', { secrets: [stretchSecret(SECRET)], gid: () => 'gid-1' })).listen();
+    node = (await MeshNode.start('m', { secrets: [keyOf(SECRET)], gid: () => 'gid-1' })).listen();
   });
 
   afterEach(async () => {
@@ -193,7 +194,10 @@ describe('the mesh and misbehaving peers', () => {
     await unharmed(good);
   });
 
-  test('messages to a slow peer are dropped at a limit, and other peers get theirs', async () => {
+  test('messages to a slow peer are dropped at a limit, and other peers get theirs', async (context) => {
+    // The time stands still, so that the slow peer is never given up as silent.
+    const nowMs = performance.now();
+    context.mock.method(performance, 'now', () => nowMs);
     const bound = 1024 * 1024;
     const slowNode = (await MeshNode.start('s', { bufferBytesMax: bound })).listen();
     others.push(slowNode);
@@ -201,7 +205,6 @@ describe('the mesh and misbehaving peers', () => {
     const quick = await new RawPeer(slowNode.port).shake({ id: 'y' }, 's');
     raws.push(slow, quick);
     slow.socket.pause();
-    const alive = setInterval(() => slow.socket.ping(), 100);
     const batch = new Uint8Array(100_000);
     for (let i = 0; i < 300; i++) {
       for (const to of ['x', 'y'])
@@ -211,7 +214,6 @@ describe('the mesh and misbehaving peers', () => {
       assert.equal(quick.received().length, 1);
     }
     const { traffic } = slowNode.transport;
-    clearInterval(alive);
     assert.ok(slowNode.transport.isConnected('x'));
     // The sockets of the system hold some of them, too.
     assert.ok((traffic.get('x')?.droppedMessages ?? 0) > 150);
@@ -286,8 +288,14 @@ describe('the mesh and misbehaving peers', () => {
 });
 
 /** No handshake times out in this test, so the number of connections alone decides which of them are closed. */
-function withoutTimeouts({ mock }: TestContext): void {
-  mock.timers.enable({ apis: ['setTimeout'] });
+function withoutTimeouts(context: TestContext): void {
+  // The mesh imports this function, so `mock.timers` wouldn't reach it.
+  const held = context.mock.method(timers, 'setTimeout', () => ({ unref: () => undefined }));
+  syncBuiltinESMExports();
+  context.after(() => {
+    held.mock.restore();
+    syncBuiltinESMExports();
+  });
 }
 
 function urlOf(server: ReturnType<typeof createServer>): string {

@@ -24,6 +24,15 @@ export async function until(what: string, condition: () => boolean): Promise<voi
   }
 }
 
+const keys = new Map<string, Buffer>();
+
+/** Stretches each secret once, because that's slow on purpose. */
+export function keyOf(secret: string): Buffer {
+  const key = keys.get(secret) ?? stretchSecret(secret);
+  keys.set(secret, key);
+  return key;
+}
+
 export class MeshNode {
   readonly transport: Mesh;
   readonly heard = new Recorder();
@@ -160,7 +169,7 @@ export class RawPeer {
       protocol: () => 1,
       gid: () => null,
       ...self,
-      secrets: secret === null ? [] : [stretchSecret(secret)],
+      secrets: secret === null ? [] : [keyOf(secret)],
     };
     const handshake = new Handshake('initiator', whole, expected);
     this.post(handshake.open());

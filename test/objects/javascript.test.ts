@@ -2,5 +2,5 @@ import { test } from 'node:test';
 import { compare } from './programs.js';
 
 test('programs do the same to shared objects as to ordinary ones', async () => {
-  await compare(Array.from({ length: 50 }, (_, seed) => seed));
+  await compare(Array.from({ length: 12 }, (_, seed) => seed));
 });

@@ -4,8 +4,19 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { MUTANTS } from './mutants/index.js';
 import { withMutant } from './mutants/plant.js';
-import { PROFILES } from './profiles.js';
+import type { Profile } from './profiles.js';
 import { runSeed } from './run-seed.js';
+
+/** Between them, these have most kinds of faults. `npm run sim` tries all profiles, and CI runs four seeds of each. */
+const PROFILES: readonly Profile[] = [
+  'swarm',
+  'lease-and-drift',
+  'members-at-random',
+  'short-log',
+  'state-machines',
+  'power-cut',
+  'broken-disks',
+];
 
 for (const [place, profile] of PROFILES.entries()) {
   test(`no invariant is violated in profile ${profile}`, async () => {

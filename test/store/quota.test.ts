@@ -1,4 +1,5 @@
 // Limits that `statfs` does not show, on simulated time.
+// only in test:all
 import assert from 'node:assert/strict';
 import { constants } from 'node:os';
 import { test } from 'node:test';

@@ -24,15 +24,18 @@ const values = parseOptions(USAGE, {
 const seeds = parseCount('seeds', values.seeds);
 
 const problems: string[] = [];
+/** Seeds that pass without a mutant. Many of them catch several. */
+const passed = new Set<string>();
 const mutants = [...MUTANTS, ...(values.search ? RARE_MUTANTS : [])].filter(({ name }) => name.includes(values.only));
 for (const mutant of mutants) {
   const { invariant } = mutant.caught;
   const { caught, first } = await find(mutant);
   if (caught === null) {
     problems.push(`${mutant.name}: reported was ${first === null ? 'nothing' : at(first)}, not ${invariant}`);
-  } else {
+  } else if (!passed.has(`${caught.profile} ${caught.seed}`)) {
     const { failure } = await runSeed(caught);
-    if (failure !== null) problems.push(`${mutant.name}: ${at(caught)} fails without the mutant, too`);
+    if (failure === null) passed.add(`${caught.profile} ${caught.seed}`);
+    else problems.push(`${mutant.name}: ${at(caught)} fails without the mutant, too`);
   }
   const moved = caught !== null && caught.seed !== mutant.caught.seed ? ` (recorded: ${mutant.caught.seed})` : '';
   print(
