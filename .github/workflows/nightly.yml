@@ -23,19 +23,31 @@ jobs:
             run: npm run chaos -- --seed $SEED --minutes 60
           - name: chaos with Redis
             run: npm run chaos -- --seed $SEED --minutes 30 --store redis
+          - name: chaos on three machines
+            run: npm run chaos -- --seed $SEED --minutes 60 --namespaces
           - name: tests on a busy machine
-            run: |
-              for each in 1 2 3 4; do node -e 'for (;;);' & done
-              npm test
+            run: npm run test:busy
+          - name: release in Node.js 20
+            node: 20
+            run: npm run release:rehearse
+          - name: release in Node.js 22
+            node: 22
+            run: npm run release:rehearse
+          - name: release in Node.js 24
+            run: npm run release:rehearse
     name: ${{ matrix.name }}
     runs-on: ubuntu-latest
-    container: node:24-bookworm
+    container:
+      image: node:${{ matrix.node || 24 }}-bookworm
+      # Namespaces and file systems on loop devices need it.
+      options: --privileged --volume /dev:/dev
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$PWD"
       - uses: actions/setup-go@v5
         with: { go-version: stable, cache: false }
-      - run: apt-get update && apt-get install -y --no-install-recommends redis-server
+      - run: apt-get update && apt-get install -y --no-install-recommends redis-server iproute2
       - run: npm ci
       - name: ${{ matrix.name }}
         shell: bash
