@@ -2,10 +2,10 @@
 import cluster from 'node:cluster';
 import { Server } from 'node:net';
 import { ConfigError } from '../node/config/parsers.js';
+import { AppServer, checkServer, type WebServer } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
-import { checkServer, HostServer, isSecure, portOf, READY_PATH, type WebServer } from './host-server.js';
 import { createLog } from './log.js';
-import { MESH_PATH, NodeEdge } from './node-edge.js';
+import { NodeEdge } from './node-edge.js';
 import { checkedPrefix, type PaxmeshOptions } from './options.js';
 import { Runtime } from './runtime.js';
 import { closeAtSignal } from './signals.js';
@@ -33,31 +33,17 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
   checkServer(server);
   const { http = options.tokens !== undefined || options.dashboard === true } = options;
   const prefix = checkedPrefix(options.prefix ?? '/paxmesh');
-  const log = createLog();
-  const place = { log, prefix, isSecure: isSecure(server), port: () => portOf(server) };
-  const runtime = new Runtime({ drainMs: DRAIN_MS, ...options, http }, place);
-  server.once('listening', () => runtime.listening());
-  const host = new HostServer(server, runtime.config.drainMs, runtime);
-  const edge = new NodeEdge(runtime, log, prefix);
-  host.share({
-    request: (path) => {
-      if (path === READY_PATH) return (_raw, response) => edge.report(response);
-      if (path === MESH_PATH) return (raw, response) => edge.answer(raw, response);
-      return http && edge.has(path) ? (raw, response) => edge.answer(raw, response) : null;
-    },
-    upgrade: (path) => {
-      if (path === MESH_PATH) return (raw, upgrade) => edge.link(raw, upgrade);
-      return http && edge.has(path) ? (raw, upgrade) => edge.open(raw, upgrade) : null;
-    },
-  });
+  const runtime = new Runtime({ drainMs: DRAIN_MS, ...options, http }, server, createLog(), prefix);
+  const appServer = new AppServer(server, runtime.config.drainMs, runtime);
+  appServer.share(new NodeEdge(runtime, http));
   const forgetSignals = closeAtSignal(() => close());
   const closeServer = server.close.bind(server);
   let closed: Promise<void> | null = null;
   const close = (): Promise<void> => {
     closed ??= (async () => {
-      await host.end();
+      await appServer.end();
       // What the app writes when a client has left still reaches the cluster.
-      host.endUpgraded();
+      appServer.endUpgraded();
       await runtime.close();
       const done = new Promise((resolve) => closeServer(resolve));
       server.closeAllConnections();
@@ -70,16 +56,16 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
     void close().then(() => done?.());
     return server;
   };
-  host.isAttaching = true;
+  appServer.isAttaching = true;
   try {
     await runtime.start(START_MS_MAX);
-    host.isAttaching = false;
+    appServer.isAttaching = false;
   } catch (error) {
     forgetSignals();
     await runtime.close();
     throw error;
   }
-  return Object.assign(new EmbeddedNode(runtime, { log, server }), { close });
+  return Object.assign(new EmbeddedNode(runtime), { close });
 }
 
 function mustBeServer(server: unknown): void {
