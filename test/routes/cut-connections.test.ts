@@ -1,11 +1,9 @@
 // What a request has given to its caller when the connection is cut before the answer.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { eventually, pause } from '../cluster/node-process.js';
+import { eventually } from '../cluster/node-process.js';
 import { buildStateEdge, type StateGroup } from './state-edge.js';
-
-/** How long the node needs to notice a cut connection. */
-const NOTICED_MS = 100;
 
 describe('a caller that is gone', () => {
   let app: Awaited<ReturnType<typeof buildStateEdge>>['app'];
@@ -25,12 +23,14 @@ describe('a caller that is gone', () => {
   /** Cuts the connection after the command was applied, and before its answer. */
   const cut = async (method: string, path: string, body: object) => {
     const caller = new AbortController();
+    const connected = once(app.server, 'connection');
     const submit = main.submit.bind(main);
     main.submit = async (...args) => {
       main.submit = submit;
       const committed = await submit(...args);
+      const [socket] = await connected;
       caller.abort();
-      await pause(NOTICED_MS);
+      await new Promise((resolve) => socket.once('close', resolve));
       return committed;
     };
     await assert.rejects(send(method, path, body, { signal: caller.signal }), { name: 'AbortError' });
