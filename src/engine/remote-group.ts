@@ -23,12 +23,12 @@ interface Snapshot {
   readonly retention: RetentionView | null;
 }
 
-type Part = 'proposals' | 'machines' | 'members' | 'master' | 'checkpoints';
+type Component = 'proposals' | 'machines' | 'members' | 'master' | 'checkpoints';
 
 interface GroupCall {
   readonly name: string;
   /** Null only asks for a snapshot, as soon as there is an instance after `after`. */
-  readonly method: readonly [part: Part, name: string, args: readonly unknown[]] | null;
+  readonly method: readonly [component: Component, name: string, args: readonly unknown[]] | null;
   readonly after: InstanceId;
   readonly waitMs: Millis;
 }
@@ -46,11 +46,12 @@ export function serveGroups(calls: Calls, find: (name: string) => GroupApi | und
     if (group === undefined) throw new PaxmeshError('catching-up', `the group ${name} is moving to other nodes`);
     const { log, members, master, checkpoints } = group;
     if (method === null && log.applied <= after) await log.waitUntil(() => log.applied > after, waitMs);
-    const [part, called = '', args = []] = method ?? [];
-    const methods = part && (group[part] as unknown as Record<string, (...args: readonly unknown[]) => unknown>);
+    const [component, called = '', args = []] = method ?? [];
+    const methods =
+      component && (group[component] as unknown as Record<string, (...args: readonly unknown[]) => unknown>);
     // The answer of a machine must be copied before the next command changes it.
-    const result = await methods?.[called]?.(...args, ...(part === 'machines' ? [copyOf] : []));
-    if (part === 'proposals' || part === 'machines') return { result, applied: log.applied, snapshot: null };
+    const result = await methods?.[called]?.(...args, ...(component === 'machines' ? [copyOf] : []));
+    if (component === 'proposals' || component === 'machines') return { result, applied: log.applied, snapshot: null };
     const snapshot: Snapshot = {
       status: group.status(),
       members: members.list(),
@@ -83,8 +84,8 @@ export class RemoteGroup implements ProgramGroup {
     this.#calls = calls;
     this.#clock = clock;
     const group = this;
-    const remote = <Name extends string>(part: Part, ...names: readonly Name[]) => {
-      const methods = names.map((each) => [each, (...args: unknown[]) => this.#call([part, each, args])]);
+    const remote = <Name extends string>(component: Component, ...names: readonly Name[]) => {
+      const methods = names.map((each) => [each, (...args: unknown[]) => this.#call([component, each, args])]);
       return Object.fromEntries(methods) as Record<Name, (...args: unknown[]) => Promise<never>>;
     };
     const ofMaster = (name: string) => {

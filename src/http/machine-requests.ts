@@ -2,7 +2,7 @@
 // POST proposals.
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../engine/errors.js';
-import type { ProposeOptions } from '../engine/proposals/submit.js';
+import type { ProposeOptions } from '../engine/proposals/proposals.js';
 import type { ReadOptions } from '../engine/reads/machine-queries.js';
 import type { Committed } from '../engine/views.js';
 import type { Draft } from '../state/state-machine.js';

@@ -17,7 +17,7 @@ export function addNodeMetrics(
     help: 'Time of values proposed by this node, by phase: queue, sync, vote, apply',
     read: () =>
       node.groupNames.flatMap((group) =>
-        Object.entries(node.group(group)?.parts.rounds.phases ?? {}).map(
+        Object.entries(node.group(group)?.components.rounds.phases ?? {}).map(
           ([phase, times]) => [{ group, phase }, times] as const,
         ),
       ),
@@ -27,7 +27,9 @@ export function addNodeMetrics(
     type: 'counter',
     help: 'How often the state of this node differed from that of another node',
     read: () =>
-      node.groupNames.map((group) => [{ group }, node.group(group)?.parts.corruptionCheck.differences ?? 0] as const),
+      node.groupNames.map(
+        (group) => [{ group }, node.group(group)?.components.corruptionCheck.differences ?? 0] as const,
+      ),
   });
   metrics.add({
     name: 'paxmesh_store_sync_seconds',

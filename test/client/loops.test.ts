@@ -46,7 +46,7 @@ class Program implements AsyncDisposable {
   readonly paxmesh: Paxmesh;
   #fault: (() => Response) | null = null;
   #connections = new AbortController();
-  readonly #warn = mock.method(console, 'warn', (...parts: unknown[]) => this.lines.push(format(...parts)));
+  readonly #warn = mock.method(console, 'warn', (...components: unknown[]) => this.lines.push(format(...components)));
 
   constructor() {
     const proxy: typeof fetch = async (url, init) => {

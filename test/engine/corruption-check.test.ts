@@ -4,7 +4,7 @@ import type { Membership } from '../../src/core/membership.js';
 import { SUM_EVERY_INSTANCES } from '../../src/engine/health/corruption-check.js';
 import type { StateMachine } from '../../src/state/state-machine.js';
 import { member, votersNamed } from '../core/samples.js';
-import { TestGroup } from './group-parts.js';
+import { TestGroup } from './test-group.js';
 
 const AT = SUM_EVERY_INSTANCES;
 
@@ -18,17 +18,17 @@ class Compared {
   constructor(membership: Membership = votersNamed('a', 'b', 'c'), self = 'a', more: Partial<StateMachine> = SAVED) {
     this.group = new TestGroup({ self, machines: [{ name: 'm', apply: () => ({ result: null }), ...more }] });
     this.group.setMembership(membership);
-    this.group.parts.replicated.metadata.versions = new Map([['m', 1]]);
-    this.group.parts.replicated.digest = () => this.sum;
+    this.group.components.replicated.metadata.versions = new Map([['m', 1]]);
+    this.group.components.replicated.digest = () => this.sum;
   }
 
   applies(instance = AT): void {
-    this.group.parts.corruptionCheck.applied(instance);
+    this.group.components.corruptionCheck.applied(instance);
   }
 
   /** `differing`: name of the machine whose state differs. */
   hears(peer: string, sum: number, instance = AT, differing = ''): void {
-    const { corruptionCheck, replicated } = this.group.parts;
+    const { corruptionCheck, replicated } = this.group.components;
     const digests = replicated
       .digests()
       .map((each) => (each.name === differing ? { ...each, digest: each.digest ^ 1 } : each));
@@ -41,7 +41,7 @@ class Compared {
   }
 
   get isHalted(): boolean {
-    return this.group.parts.health.isCorrupt;
+    return this.group.components.health.isCorrupt;
   }
 }
 
@@ -51,7 +51,7 @@ test('nodes with equal state report no difference', () => {
   node.hears('b', 1);
   node.hears('c', 1);
   assert.deepEqual(node.differences, []);
-  assert.equal(node.group.parts.corruptionCheck.newest?.sum, 1);
+  assert.equal(node.group.components.corruptionCheck.newest?.sum, 1);
 });
 
 test('a node halts when its state differs from that of a majority, and not before', () => {
@@ -70,7 +70,7 @@ test('a node that differs says which state machine does, and what the checksums 
   node.hears('c', 2, AT, 'm');
   const facts = { instance: AT, peer: 'b', machines: 'm', mine: 1, theirs: 2, majority: 'theirs' };
   assert.deepEqual(node.group.notes.at(-1)?.facts, facts);
-  const { difference } = node.group.parts.health;
+  const { difference } = node.group.components.health;
   assert.deepEqual(difference?.peers, ['b', 'c']);
 });
 
@@ -78,7 +78,7 @@ test('a wrong state that cannot be replaced is only left by a restart', () => {
   const node = new Compared(votersNamed('a', 'b', 'c'), 'a', {});
   node.applies();
   for (const peer of ['b', 'c']) node.hears(peer, 2);
-  const { halted, difference } = node.group.parts.health;
+  const { halted, difference } = node.group.components.health;
   assert.match(halted ?? '', /machine m does not support snapshots; restart this node$/);
   assert.equal(difference, null);
 });
@@ -90,7 +90,7 @@ test('in a cluster of two, and when all states differ, no node halts', () => {
     node.hears('b', 2);
     if (members.members.length > 2) node.hears('c', 3);
     assert.equal(node.isHalted, false);
-    assert.equal(node.group.parts.corruptionCheck.differences, 1);
+    assert.equal(node.group.components.corruptionCheck.differences, 1);
   }
 });
 
@@ -137,5 +137,5 @@ test('old checksums are forgotten', () => {
   }
   node.hears('c', 99);
   assert.deepEqual(node.differences, []);
-  assert.equal(node.group.parts.corruptionCheck.newest?.instance, 1000 * AT);
+  assert.equal(node.group.components.corruptionCheck.newest?.instance, 1000 * AT);
 });

@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { LAG_MAX } from '../../src/engine/limits.js';
 import { ReplicaHarness } from '../core/replica-harness.js';
 import { votersNamed } from '../core/samples.js';
-import { TestGroup } from './group-parts.js';
+import { TestGroup } from './test-group.js';
 
 test('a node that lacks many instances refuses commands until it has learned them', () => {
-  const { parts: group } = new TestGroup();
+  const { components: group } = new TestGroup();
   const { health, tracker } = group;
   tracker.changed(votersNamed('a', 'b', 'c'));
   const node = new ReplicaHarness();

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { votersNamed } from '../core/samples.js';
-import { TestGroup } from './group-parts.js';
+import { TestGroup } from './test-group.js';
 
 const NEWCOMER = { id: 'x', url: 'http://x:1' };
 
 /** A group of a, b and c, of which `up` are connected to a. */
 function membersOf(...up: readonly string[]) {
   const group = new TestGroup();
-  const { tracker, members } = group.parts;
+  const { tracker, members } = group.components;
   tracker.changed({ ...votersNamed('a', 'b', 'c'), version: 4 });
   for (const id of up) {
     group.up.add(id);

@@ -3,16 +3,16 @@ import { test } from 'node:test';
 import type { PeerTracker } from '../../src/engine/base/peer-tracker.js';
 import { ReplicaHarness } from '../core/replica-harness.js';
 import { votersNamed } from '../core/samples.js';
-import { TestGroup } from './group-parts.js';
+import { TestGroup } from './test-group.js';
 
 function trackerOf(ids: readonly string[], up: readonly string[]): PeerTracker {
-  const { parts, up: connected } = new TestGroup();
-  parts.tracker.changed({ ...votersNamed(...ids), version: 0 });
+  const { components, up: connected } = new TestGroup();
+  components.tracker.changed({ ...votersNamed(...ids), version: 0 });
   for (const id of up) {
     connected.add(id);
-    parts.tracker.connected({ id, store: id });
+    components.tracker.connected({ id, store: id });
   }
-  return parts.tracker;
+  return components.tracker;
 }
 
 test('a connected voter with another store than the listed one does not count for the quorum', () => {
@@ -71,26 +71,26 @@ test('the advice is to readmit a node only while a majority can do that', () => 
 });
 
 test('a node that is catching up does not advise recovery, because it knows only former stores', () => {
-  const { parts, up } = new TestGroup();
+  const { components, up } = new TestGroup();
   const membership = { ...votersNamed('a', 'b', 'c'), version: 0 };
   const replica = new ReplicaHarness({ membership, open: 1, store: 'a new one' });
-  parts.loop.replica = replica.replica;
-  parts.tracker.changed(membership);
+  components.loop.replica = replica.replica;
+  components.tracker.changed(membership);
   for (const id of ['b', 'c']) {
     up.add(id);
-    parts.tracker.connected({ id, store: 'a new one' });
+    components.tracker.connected({ id, store: 'a new one' });
   }
-  const quorum = () => parts.health.ready().find(({ name }) => name.endsWith('/quorum'))?.detail ?? '';
+  const quorum = () => components.health.ready().find(({ name }) => name.endsWith('/quorum'))?.detail ?? '';
   assert.match(quorum(), /run paxmesh recover/);
   replica.deliver('b', { type: 'ask', open: 50 });
   assert.equal(quorum(), 'this node is catching up and does not know the members yet');
 });
 
 test('without a quorum, the explanation says why members that run do not accept this node', () => {
-  const { parts, refusals } = new TestGroup();
-  parts.tracker.changed({ ...votersNamed('a', 'b', 'c'), version: 0 });
+  const { components, refusals } = new TestGroup();
+  components.tracker.changed({ ...votersNamed('a', 'b', 'c'), version: 0 });
   for (const id of ['b', 'c']) refusals.set(id, 'the cluster secrets differ');
   const why = 'b and c refuse this node: the cluster secrets differ';
-  assert.equal(parts.tracker.explainNoQuorum(), `only 1 of 3 members is reachable, and ${why}`);
-  assert.equal(parts.tracker.missingFounders, why);
+  assert.equal(components.tracker.explainNoQuorum(), `only 1 of 3 members is reachable, and ${why}`);
+  assert.equal(components.tracker.missingFounders, why);
 });

@@ -16,9 +16,9 @@ function tally(isWrong: (count: number) => boolean): StateMachine {
     },
     query: () => count,
     snapshot: () => [Buffer.from(String(count))],
-    restore: async (parts) => {
+    restore: async (chunks) => {
       let text = '';
-      for await (const part of parts) text += Buffer.from(part).toString();
+      for await (const part of chunks) text += Buffer.from(part).toString();
       return () => {
         count = Number(text);
       };
@@ -118,6 +118,6 @@ test('two nodes that differ report it and keep working', async () => {
   await test.cluster.run(2000);
   for (const id of ['a', 'b']) {
     assert.equal(test.cluster.group(id).status().halted, null);
-    assert.equal(test.cluster.node(id).group('main')?.parts.corruptionCheck.differences, 1);
+    assert.equal(test.cluster.node(id).group('main')?.components.corruptionCheck.differences, 1);
   }
 });

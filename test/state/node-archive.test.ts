@@ -50,7 +50,7 @@ const whole = () => {
 async function read(bytes: Uint8Array) {
   const { header, groups, log } = await readArchive(streamOf(bytes));
   const found: [string, string][] = [];
-  for await (const { name, parts } of groups) found.push([name, (await collect(parts)).toString()]);
+  for await (const { name, chunks } of groups) found.push([name, (await collect(chunks)).toString()]);
   const values: [string, string, string][] = [];
   for await (const { group, values: piece } of log) {
     for (const { encoding, bytes: value } of piece) values.push([group, encoding, Buffer.from(value).toString()]);
@@ -88,7 +88,7 @@ test('an archive that is truncated anywhere, or has a flipped bit, is refused', 
 
 test('other files and unknown versions are refused by their header', async () => {
   const refused = async (header: unknown, line: RegExp, name = 'paxmesh-backup') => {
-    const bytes = await collect(writeSections([{ name, parts: [Buffer.from(JSON.stringify(header))] }]));
+    const bytes = await collect(writeSections([{ name, chunks: [Buffer.from(JSON.stringify(header))] }]));
     await assert.rejects(read(bytes), (error) => error instanceof SnapshotDamaged && line.test(error.message));
   };
   await refused(headerOf(), /not a Paxmesh backup/, 'something-else');

@@ -3,9 +3,9 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { readSections, SnapshotDamaged, writeSections } from '../../src/state/format/sections.js';
 
-async function joined(parts: AsyncIterable<Uint8Array>): Promise<Buffer> {
+async function joined(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
   const all: Uint8Array[] = [];
-  for await (const part of parts) all.push(part);
+  for await (const chunk of chunks) all.push(chunk);
   return Buffer.concat(all);
 }
 
@@ -15,15 +15,15 @@ async function* cut(bytes: Buffer, size: number): AsyncGenerator<Uint8Array> {
 
 async function read(bytes: Buffer, size: number): Promise<[string, string][]> {
   const found: [string, string][] = [];
-  for await (const { name, parts } of readSections(cut(bytes, size)))
-    found.push([name, (await joined(parts)).toString()]);
+  for await (const { name, chunks } of readSections(cut(bytes, size)))
+    found.push([name, (await joined(chunks)).toString()]);
   return found;
 }
 
 const sections = fc.array(
   fc.record({
     name: fc.string({ maxLength: 20 }),
-    parts: fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 5 }),
+    chunks: fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 5 }),
   }),
   { maxLength: 5 },
 );
@@ -33,10 +33,10 @@ test('sections are read as they were written, however the stream is cut', async 
     fc.asyncProperty(sections, fc.integer({ min: 1, max: 200 }), async (written, size) => {
       const bytes = await joined(writeSections(written));
       const found: [string, Buffer][] = [];
-      for await (const { name, parts } of readSections(cut(bytes, size))) found.push([name, await joined(parts)]);
+      for await (const { name, chunks } of readSections(cut(bytes, size))) found.push([name, await joined(chunks)]);
       assert.deepEqual(
         found,
-        written.map(({ name, parts }) => [name, Buffer.concat(parts)]),
+        written.map(({ name, chunks }) => [name, Buffer.concat(chunks)]),
       );
     }),
     { numRuns: 100 },
@@ -44,8 +44,8 @@ test('sections are read as they were written, however the stream is cut', async 
 });
 
 const two = () => [
-  { name: 'one', parts: [Buffer.from('first'), Buffer.from('second')] },
-  { name: 'two', parts: [Buffer.alloc(200_000, 7)] },
+  { name: 'one', chunks: [Buffer.from('first'), Buffer.from('second')] },
+  { name: 'two', chunks: [Buffer.alloc(200_000, 7)] },
 ];
 
 test('a section that is not read is still checked', async () => {
@@ -56,9 +56,9 @@ test('a section that is not read is still checked', async () => {
 
 test('a section that is read in part does not affect the next one', async () => {
   const found: string[] = [];
-  for await (const { name, parts } of readSections(writeSections(two()))) {
-    for await (const part of parts) {
-      found.push(`${name} ${part.length}`);
+  for await (const { name, chunks } of readSections(writeSections(two()))) {
+    for await (const chunk of chunks) {
+      found.push(`${name} ${chunk.length}`);
       break;
     }
   }
@@ -66,7 +66,7 @@ test('a section that is read in part does not affect the next one', async () => 
 });
 
 test('every flipped byte and every truncation is detected', async () => {
-  const bytes = await joined(writeSections([{ name: 'kv', parts: [Buffer.from('a value'), Buffer.from('another')] }]));
+  const bytes = await joined(writeSections([{ name: 'kv', chunks: [Buffer.from('a value'), Buffer.from('another')] }]));
   for (let at = 0; at < bytes.length; at++) {
     const flipped = Buffer.from(bytes);
     flipped[at] = (flipped[at] ?? 0) ^ 0x10;

@@ -5,12 +5,12 @@ import { mayVote, votersOf } from '../../core/membership.js';
 import { MASTER } from '../../state/format/batch.js';
 import type { Command } from '../../state/format/command.js';
 import type { MasterState } from '../../state/system/master.js';
-import type { GroupParts } from '../base/group-parts.js';
+import type { GroupComponents } from '../base/group-components.js';
 import type { ExtendLease, LeaseExtended } from '../messages.js';
 import type { PeerHello } from '../ports.js';
 
-/** The parts of the group that this one uses. */
-type Uses = Pick<GroupParts, 'clock' | 'guests' | 'lease' | 'loop' | 'replicated' | 'self' | 'store' | 'tracker'>;
+/** What this component uses. */
+type Uses = Pick<GroupComponents, 'clock' | 'guests' | 'lease' | 'loop' | 'replicated' | 'self' | 'store' | 'tracker'>;
 
 /** A group is idle after this many entries that only concern the lease. */
 const IDLE_ENTRIES = 3;

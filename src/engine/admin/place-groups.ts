@@ -4,7 +4,7 @@ import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/system/groups.js';
-import type { GroupParts } from '../base/group-parts.js';
+import type { GroupComponents } from '../base/group-components.js';
 import { FORGOTTEN_AFTER, GONE_MS, MOVES_MAX, STANDS_BY_FOR } from '../limits.js';
 import type { Master } from './master.js';
 import type { MasterTask } from './master-tasks.js';
@@ -16,13 +16,13 @@ const HANDOVER_SHARE = 1 / 16;
 /** Pause after a move that only evens out the load. */
 const BALANCE_MS = 10_000;
 
-/** Returns what this node knows about the servers now. Must be called with the parts of `main`. */
+/** Returns what this node knows about the servers now. Must be called with the components of `main`. */
 export function serversOf({
   clock,
   reports,
   settings: { goneMs = GONE_MS },
   tracker,
-}: Pick<GroupParts, 'clock' | 'reports' | 'settings' | 'tracker'>): Servers {
+}: Pick<GroupComponents, 'clock' | 'reports' | 'settings' | 'tracker'>): Servers {
   const main = tracker.current;
   const presenceOf = (id: NodeId): Presence => {
     if (tracker.isLive(id)) return tracker.isStopping(id) ? 'stopping' : 'up';
@@ -45,7 +45,7 @@ export function serversOf({
 }
 
 export function placeGroups(
-  main: Pick<GroupParts, 'propose' | 'replicated' | 'settings' | 'tracker'>,
+  main: Pick<GroupComponents, 'propose' | 'replicated' | 'settings' | 'tracker'>,
   master: Master,
   serversNow: () => Servers,
 ): MasterTask {

@@ -11,7 +11,7 @@ import type { Clock, PeerHello } from '../ports.js';
 import type { ProtocolView } from '../views.js';
 import type { PeerTracker } from './peer-tracker.js';
 
-/** The parts of the group that this one uses. */
+/** What this component uses. */
 interface Uses {
   readonly clock: Clock;
   readonly replicated: ReplicatedState;

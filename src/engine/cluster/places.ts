@@ -32,7 +32,7 @@ const COPIES_SHARE = 1 / 2;
 /** The servers that vote in a group: their number, or their names. */
 export type Voters = number | readonly NodeId[];
 
-/** What this part needs of its node. */
+/** What this component needs of its node. */
 export interface PlacesUses {
   /** The node whose groups this process has. That of a guest is its host. */
   readonly self: NodeId;
@@ -149,7 +149,7 @@ export class Places {
 
   /** Returns the machines that a group has used. Its own nodes know them before `main` does. */
   #machinesOf({ id, machines }: AddedGroup): readonly MachineVersion[] {
-    const used = this.#node.groups.get(id)?.parts.replicated.metadata.versions ?? [];
+    const used = this.#node.groups.get(id)?.components.replicated.metadata.versions ?? [];
     const isListed = (name: string, version: number) => machines.some((m) => m.name === name && m.version >= version);
     const newer = [...used].filter((each) => !isListed(...each)).map(([name, version]) => ({ name, version }));
     return newer.length === 0 ? machines : [...machines, ...newer];
@@ -161,7 +161,7 @@ export class Places {
     const wanted = (): Membership => {
       const [group, main] = [this.#find(id), this.#main.tracker.current];
       if (group === undefined || !isPlaced(group)) return main;
-      const current = this.#node.groups.get(id)?.parts.tracker.current ?? main;
+      const current = this.#node.groups.get(id)?.components.tracker.current ?? main;
       if (last?.of[0] !== group || last.of[1] !== main || last.of[2] !== current)
         last = { of: [group, main, current], wanted: wantedMembers(group, main, current) };
       return last.wanted;
@@ -207,7 +207,7 @@ export class Places {
     const machines = this.#machinesOf(group);
     if (machines !== group.machines) return { op: 'use', id, machines };
     if (group.movesFrom.length === 0 || !hasVoters(own, group)) return null;
-    const { members } = own.parts.tracker.current;
+    const { members } = own.components.tracker.current;
     const hasPlace = ({ id, role }: Member) => idsOf(group.places, role).includes(id);
     const hasArrived = members.length === group.places.length && members.every(hasPlace);
     return hasArrived ? { op: 'arrive', id, expects: group.version } : null;
@@ -224,8 +224,8 @@ export class Places {
     let planner: Planner | null = null;
     return this.#placed.every((group) => {
       const own = groups.get(group.id);
-      if (own === undefined || !own.parts.tracker.hasQuorum()) return true;
-      const { tracker } = own.parts;
+      if (own === undefined || !own.components.tracker.hasQuorum()) return true;
+      const { tracker } = own.components;
       const voters = idsOf(group.places, 'voter');
       const role = memberOf(tracker.current, self)?.role;
       const hasOtherPlace = role !== 'voter' && idsOf(group.places).includes(self);
@@ -252,7 +252,7 @@ export class Places {
       const planner = this.#planner();
       const hasCopy = ({ id }: PlacedGroup) => {
         const group = groups.get(id);
-        return group?.isOutside === false && memberOf(group.parts.tracker.current, self)?.role === 'standby';
+        return group?.isOutside === false && memberOf(group.components.tracker.current, self)?.role === 'standby';
       };
       const running = own().filter((group) => !hasCopy(group) && planner.canCopy(group));
       const { bytes, bytesMax } = memory.stateSize;
@@ -279,8 +279,8 @@ export class Places {
     return new Planner(this.#placed, this.#main.servers());
   }
 
-  get #main(): Group['parts'] {
-    return this.#node.main().parts;
+  get #main(): Group['components'] {
+    return this.#node.main().components;
   }
 
   get #placed(): readonly PlacedGroup[] {
@@ -299,10 +299,10 @@ export class Places {
 type PlacesChange = Pick<GroupsCommand & { op: 'place' }, 'places' | 'voters' | 'isNamed'>;
 
 /** Whether the group has the voters that `main` wants, and a majority of them knows it. */
-function hasVoters({ parts }: Group, { places }: PlacedGroup): boolean {
-  const { current } = parts.tracker;
+function hasVoters({ components }: Group, { places }: PlacedGroup): boolean {
+  const { current } = components.tracker;
   const [wanted, voters] = [idsOf(places, 'voter'), votersOf(current)];
-  const isKnown = current.version < 0 || isLearned(current, parts.logCache.lastChosen);
+  const isKnown = current.version < 0 || isLearned(current, components.logCache.lastChosen);
   return isKnown && voters.length === wanted.length && voters.every(({ id }) => wanted.includes(id));
 }
 

@@ -15,17 +15,17 @@ export class Tokens {
   }
 
   get list(): readonly StoredToken[] {
-    return this.#main.parts.replicated.tokens.list;
+    return this.#main.components.replicated.tokens.list;
   }
 
   /** `digest`: SHA-256 of the token in hexadecimal digits. */
   find(digest: string): StoredToken | undefined {
-    return this.#main.parts.replicated.tokens.find(digest);
+    return this.#main.components.replicated.tokens.find(digest);
   }
 
   /** Throws store-unavailable if a token may have been removed without this node knowing. */
   mustBeCurrent(): void {
-    const { health } = this.#main.parts;
+    const { health } = this.#main.components;
     if (health.isStoreAway) throw health.staleness();
   }
 

@@ -15,17 +15,17 @@ export function* writeLines(rows: Iterable<unknown>): Generator<Uint8Array> {
 }
 
 /** Throws SnapshotDamaged where a line is not JSON, or the last has no end. The shape of the rows is not checked. */
-export async function* readLines<Row>(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Row> {
-  for await (const rows of readParts<Row>(parts)) yield* rows;
+export async function* readLines<Row>(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Row> {
+  for await (const rows of readChunks<Row>(chunks)) yield* rows;
 }
 
-/** As `readLines`, but returns the rows of each part together, which is faster for a million of them. */
-export async function* readParts<Row>(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Iterable<Row>> {
+/** As `readLines`, but returns the rows of each chunk together, which is faster for a million of them. */
+export async function* readChunks<Row>(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Iterable<Row>> {
   const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-  // A row may be far longer than a part: its pieces are put together once.
+  // A row may be far longer than a chunk: its pieces are put together once.
   let pieces: string[] = [];
-  for await (const part of parts) {
-    const lines = decode(decoder, part).split('\n');
+  for await (const chunk of chunks) {
+    const lines = decode(decoder, chunk).split('\n');
     pieces.push(lines[0] ?? '');
     if (lines.length === 1) continue;
     lines[0] = pieces.join('');
@@ -36,17 +36,17 @@ export async function* readParts<Row>(parts: AsyncIterable<Uint8Array>): AsyncGe
 }
 
 /** Throws SnapshotDamaged unless there is exactly one row. */
-export async function readOneRow<Row>(parts: AsyncIterable<Uint8Array>): Promise<Row> {
+export async function readOneRow<Row>(chunks: AsyncIterable<Uint8Array>): Promise<Row> {
   const rows: Row[] = [];
-  for await (const row of readLines<Row>(parts)) rows.push(row);
+  for await (const row of readLines<Row>(chunks)) rows.push(row);
   const [only] = rows;
   if (only === undefined || rows.length > 1) throw new SnapshotDamaged(`${rows.length} rows where one is expected`);
   return only;
 }
 
-function decode(decoder: InstanceType<typeof TextDecoder>, part: Uint8Array): string {
+function decode(decoder: InstanceType<typeof TextDecoder>, chunk: Uint8Array): string {
   try {
-    return decoder.decode(part, { stream: true });
+    return decoder.decode(chunk, { stream: true });
   } catch (error) {
     throw new SnapshotDamaged('a line is not UTF-8', { cause: error });
   }

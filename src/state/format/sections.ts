@@ -10,18 +10,18 @@ export class SnapshotDamaged extends Error {
 export interface Section {
   readonly name: string;
   /** Must be read before the next section. */
-  readonly parts: AsyncIterable<Uint8Array>;
+  readonly chunks: AsyncIterable<Uint8Array>;
 }
 
 /** A section to write. */
 export interface SectionSource {
   readonly name: string;
-  readonly parts: Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+  readonly chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 }
 
-const FRAME = { section: 1, part: 2, sectionEnd: 3, end: 4 } as const;
+const FRAME = { section: 1, chunk: 2, sectionEnd: 3, end: 4 } as const;
 const HEADER_BYTES = 5;
-const PART_BYTES_MAX = 64 * 1024;
+const CHUNK_BYTES_MAX = 64 * 1024;
 
 /** Returns a stream for `readSections`: the sections, and then those of `more` until it returns null. */
 export async function* writeSections(
@@ -31,16 +31,16 @@ export async function* writeSections(
   for (let place = 0; ; place++) {
     const section = sections[place] ?? (more && (await more()));
     if (!section) break;
-    const { name, parts } = section;
+    const { name, chunks } = section;
     yield frame(FRAME.section, Buffer.from(name));
     let length = 0;
     let crc = 0;
-    for await (const part of parts) {
-      for (let at = 0; at < part.length; at += PART_BYTES_MAX) {
-        const piece = part.subarray(at, at + PART_BYTES_MAX);
+    for await (const chunk of chunks) {
+      for (let at = 0; at < chunk.length; at += CHUNK_BYTES_MAX) {
+        const piece = chunk.subarray(at, at + CHUNK_BYTES_MAX);
         length += piece.length;
         crc = crc32(piece, crc);
-        yield frame(FRAME.part, piece);
+        yield frame(FRAME.chunk, piece);
       }
     }
     const sum = Buffer.alloc(12);
@@ -52,21 +52,21 @@ export async function* writeSections(
 }
 
 /** Returns the sections of a stream. One that the caller does not read is read and checked all the same. */
-export async function* readSections(stream: SectionSource['parts']): AsyncGenerator<Section> {
+export async function* readSections(stream: SectionSource['chunks']): AsyncGenerator<Section> {
   const reader = new FrameReader(stream);
   for (;;) {
     const { kind, bytes } = await reader.next();
     if (kind === FRAME.end) break;
     if (kind !== FRAME.section) throw new SnapshotDamaged('a section is missing its name');
-    const parts = new SectionParts(reader);
-    yield { name: bytes.toString(), parts };
-    for await (const _ of parts);
+    const chunks = new SectionChunks(reader);
+    yield { name: bytes.toString(), chunks };
+    for await (const _ of chunks);
   }
   if (!(await reader.isAtEnd())) throw new SnapshotDamaged('there is more after the end');
 }
 
 /** Continues where its last reader stopped. */
-class SectionParts implements AsyncIterable<Uint8Array> {
+class SectionChunks implements AsyncIterable<Uint8Array> {
   readonly #reader: FrameReader;
   #ended = false;
   #length = 0;
@@ -79,7 +79,7 @@ class SectionParts implements AsyncIterable<Uint8Array> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     while (!this.#ended) {
       const { kind, bytes } = await this.#reader.next();
-      if (kind === FRAME.part) {
+      if (kind === FRAME.chunk) {
         this.#length += bytes.length;
         this.#crc = crc32(bytes, this.#crc);
         yield bytes;
@@ -106,14 +106,14 @@ class FrameReader {
   readonly #blocks: Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
   #held: Buffer = Buffer.alloc(0);
 
-  constructor(stream: SectionSource['parts']) {
+  constructor(stream: SectionSource['chunks']) {
     this.#blocks = Symbol.asyncIterator in stream ? stream[Symbol.asyncIterator]() : stream[Symbol.iterator]();
   }
 
   async next(): Promise<{ readonly kind: number; readonly bytes: Buffer }> {
     await this.#have(HEADER_BYTES);
     const length = this.#held.readUInt32BE(1);
-    if (length > PART_BYTES_MAX) throw new SnapshotDamaged('a part is longer than any part');
+    if (length > CHUNK_BYTES_MAX) throw new SnapshotDamaged('a chunk is too long');
     await this.#have(HEADER_BYTES + length);
     const kind = this.#held[0] ?? 0;
     const bytes = this.#held.subarray(HEADER_BYTES, HEADER_BYTES + length);

@@ -50,8 +50,8 @@ export abstract class SystemMachine<Row, Command> implements StateMachine {
     return writeLines([this.row]);
   }
 
-  async restore(parts: AsyncIterable<Uint8Array>): Promise<() => void> {
-    const row = await readOneRow<Row>(parts);
+  async restore(chunks: AsyncIterable<Uint8Array>): Promise<() => void> {
+    const row = await readOneRow<Row>(chunks);
     return () => {
       this.row = row;
     };

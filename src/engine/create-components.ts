@@ -1,4 +1,4 @@
-// Creates the parts of a group. Each gets what it names in its constructor, and those above it that it calls.
+// Creates the components of a group. Each gets what it names in its constructor, and those above it that it calls.
 import { inspect } from 'node:util';
 import { MASTER } from '../state/format/batch.js';
 import { ReplicatedState } from '../state/replicated-state.js';
@@ -13,8 +13,8 @@ import { placeGroups, serversOf } from './admin/place-groups.js';
 import { MemberCapabilities } from './base/capabilities.js';
 import { ChangeSignal } from './base/change-signal.js';
 import { GroupClock } from './base/group-clock.js';
+import type { GroupComponents, GroupEvents } from './base/group-components.js';
 import type { GroupOptions } from './base/group-options.js';
-import type { GroupEvents, GroupParts } from './base/group-parts.js';
 import { LeaseKeeper } from './base/lease-keeper.js';
 import { LogCache } from './base/log-cache.js';
 import { MachineReports } from './base/machine-reports.js';
@@ -34,20 +34,20 @@ import { GroupLoop } from './loop/group-loop.js';
 import { Bootstrap } from './members/bootstrap.js';
 import { PeerPositions } from './members/peer-positions.js';
 import { ProposalQueue } from './proposals/proposal-queue.js';
-import { Proposals } from './proposals/submit.js';
+import { Proposals } from './proposals/proposals.js';
 import { ValuePacker } from './proposals/value-packer.js';
 import { MachineQueries } from './reads/machine-queries.js';
 
 /** How long a read waits until the group's time is committed. */
 const TIME_MS_MAX = 1000;
 
-export function createParts(options: GroupOptions, events: GroupEvents) {
+export function createComponents(options: GroupOptions, events: GroupEvents) {
   const { id, name, self, origin, epoch, settings, store, transport, clock, memory, masterCounts } = options;
   const { fatal, guests, invite, limits, placement } = options;
   const { budget } = options.loop;
   const { applyFailed, entryApplied, lostVotes, stateReplaced, suspended } = events;
   const firstNumber = Math.floor(clock.random() * 2 ** 52);
-  const trace: GroupParts['trace'] = (note) => options.trace({ ...note, group: name });
+  const trace: GroupComponents['trace'] = (note) => options.trace({ ...note, group: name });
   const loop = new GroupLoop(options.loop, id);
   const outcomeReports = new OutcomeReports();
   const replicated = new ReplicatedState(options.configured, options.machines, {
@@ -70,7 +70,7 @@ export function createParts(options: GroupOptions, events: GroupEvents) {
   const reports = new MachineReports({ clock, replicated, tracker, pauseMs, ofMain: options.main?.reports ?? null });
   const capacity = new StoreCapacity(store);
   const rounds = new RoundLog(self, clock);
-  const propose: GroupParts['propose'] = (machine, draft, isWanted) => queue.propose(machine, draft, isWanted);
+  const propose: GroupComponents['propose'] = (machine, draft, isWanted) => queue.propose(machine, draft, isWanted);
   const processEnded = (process: string): void => {
     replicated.features.processEnded(process);
     timers.plan();

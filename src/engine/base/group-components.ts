@@ -1,4 +1,4 @@
-// What the parts of a group can use. Each names what it needs, and gets nothing else.
+// What the components of a group can use. Each names what it needs, and gets nothing else.
 import type { Entry } from '../../core/effects.js';
 import type { Command } from '../../state/format/command.js';
 import type { CommandOutcome } from '../../state/outcome.js';
@@ -24,7 +24,7 @@ type Given =
   | ('id' | 'name' | 'self' | 'origin' | 'epoch' | 'settings' | 'store' | 'transport' | 'clock' | 'memory')
   | ('limits' | 'masterCounts' | 'fatal' | 'guests' | 'invite' | 'placement');
 
-export interface GroupParts extends GroupEvents, Pick<GroupOptions, Given> {
+export interface GroupComponents extends GroupEvents, Pick<GroupOptions, Given> {
   /**
    * First number for forwards and read rounds. Random, so that answers meant for an earlier process of this node do not
    * match.
@@ -51,7 +51,7 @@ export interface GroupParts extends GroupEvents, Pick<GroupOptions, Given> {
   processEnded(process: string): void;
 }
 
-/** What parts report to the group. */
+/** What components report to the group. */
 export interface GroupEvents {
   /** Called after each applied entry, with one outcome for each command, in order. */
   entryApplied(entry: Entry, commands: readonly Command[], outcomes: readonly CommandOutcome[]): void;

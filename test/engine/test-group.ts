@@ -1,4 +1,4 @@
-// The parts of one group, made and connected as in production. The test plays the event loop, the network and the
+// The components of one group, made and connected as in production. The test plays the event loop, the network and the
 // clock.
 import type { NodeId } from '../../src/core/ids.js';
 import type { Membership } from '../../src/core/membership.js';
@@ -25,7 +25,7 @@ import { VirtualTime } from '../simulated/virtual-time.js';
 export const GROUP = 'main';
 const NO_MEMBERS: Membership = { gid: null, version: -1, members: [] };
 
-export interface PartsOptions {
+export interface TestGroupOptions {
   readonly self?: NodeId;
   readonly configured?: Membership;
   readonly machines?: readonly StateMachine[];
@@ -49,7 +49,7 @@ interface PendingWrite {
 class BlockStore extends SegmentStore {
   readonly #before: (group: string, name: string) => Promise<void>;
 
-  constructor(disk: CommitDisk, before: PartsOptions['beforeBlocks'] = async () => {}) {
+  constructor(disk: CommitDisk, before: TestGroupOptions['beforeBlocks'] = async () => {}) {
     super(disk);
     this.#before = before;
   }
@@ -67,7 +67,7 @@ class BlockStore extends SegmentStore {
 
 export class TestGroup {
   readonly group: Group;
-  readonly parts: Omit<GroupOptions, keyof Group['parts']> & Group['parts'];
+  readonly components: Omit<GroupOptions, keyof Group['components']> & Group['components'];
   readonly disk: SimDisk;
   readonly store: SegmentStore;
   readonly time = new VirtualTime();
@@ -89,7 +89,7 @@ export class TestGroup {
   /** Writes that wait for `flush`. */
   writes: PendingWrite[] = [];
 
-  constructor(options: PartsOptions = {}) {
+  constructor(options: TestGroupOptions = {}) {
     const { self = 'a', configured = NO_MEMBERS, machines = [], beforeBlocks } = options;
     this.disk = options.disk ?? new SimDisk(self);
     this.store = new BlockStore(new CommitDisk(this.disk), beforeBlocks);
@@ -156,8 +156,8 @@ export class TestGroup {
       fatal: (error) => this.errors.push(error),
     };
     this.group = new Group(given);
-    this.parts = { ...given, ...this.group.parts };
-    this.parts.health.loaded();
+    this.components = { ...given, ...this.group.components };
+    this.components.health.loaded();
   }
 
   /** Lets time pass, with everything that happens in it. */
@@ -183,14 +183,14 @@ export class TestGroup {
 
   /** Sets the membership as applied, without the entries that lead to it. */
   setMembership(membership: Membership): void {
-    const { replicated, tracker } = this.parts;
+    const { replicated, tracker } = this.components;
     Object.defineProperty(replicated.membership, 'membership', { value: membership, configurable: true });
     tracker.changed(membership);
   }
 
   /** Lets this node hold the lease from now on, in a tenure that instance `version` began. */
   holdLease(version: number): void {
-    const { lease, self: node, origin } = this.parts;
+    const { lease, self: node, origin } = this.components;
     const now = this.clock.now();
     const state = { node, origin, startedAtMs: now, version, renewal: version, leaseMs: 1000, successor: null };
     lease.applied(state, now, 0);
@@ -198,12 +198,12 @@ export class TestGroup {
 
   /** Returns whether this would happen now. */
   isDue(duty: Duty): boolean {
-    return this.parts.loop.deadlines.at(duty) <= this.clock.now();
+    return this.components.loop.deadlines.at(duty) <= this.clock.now();
   }
 
   /** Takes the commands that would be proposed now. */
   takeProposals(): readonly Command[] {
-    const { queue, replicated } = this.parts;
+    const { queue, replicated } = this.components;
     const value = queue.seal(false, replicated.applied + 1, 0);
     if (value === null) return [];
     queue.attemptEnded({ id: value.id, type: 'chosen' } as never);
