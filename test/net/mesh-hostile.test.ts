@@ -195,7 +195,7 @@ describe('the mesh and misbehaving peers', () => {
   });
 
   test('messages to a slow peer are dropped at a limit, and other peers get theirs', async (context) => {
-    // The time stands still, so that the slow peer is never given up as silent.
+    // The clock is stopped, so that the slow peer never counts as silent.
     const nowMs = performance.now();
     context.mock.method(performance, 'now', () => nowMs);
     const bound = 1024 * 1024;
