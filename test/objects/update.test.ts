@@ -195,11 +195,11 @@ describe('a shared object', () => {
       for (let id = 0; id < 50_000; id++) products[`p${id}`] = id;
     });
     const next = node.shared<Record<string, unknown>>('products', { currency: 'EUR' });
-    const from = performance.now();
+    const from = process.cpuUsage();
     for (let id = 0; id < 1000; id++) assert.equal(next[`p${id}`], id);
     assert.equal(next['currency'], 'EUR');
-    // A copy for each read takes ten seconds.
-    assert.ok(performance.now() - from < 2000);
+    // A copy for each read takes ten seconds of processor time.
+    assert.ok(process.cpuUsage(from).user < 2_000_000);
   });
 
   test('refuses a definition as an array if it is an object', async () => {
