@@ -146,11 +146,13 @@ for (const [what, startProxy] of [
   });
 }
 
-test('behind nginx, as documented, an app without settings lets nobody in', async () => {
+test('behind nginx, as documented, an app without settings lets nobody in', async (t) => {
   const port = await freePort();
   const server = createServer((_request, answer) => answer.end('shop')).listen(port, '127.0.0.1');
   const store = `embedded:${join(cluster.directory, 'shop')}`;
-  const node = keep(await attach(server, { store, dashboard: true }));
+  const node = await attach(server, { store, dashboard: true });
+  // Must end before the cluster removes its directory.
+  t.after(() => node.close());
   await node.whenReady();
   const [, location = ''] = /```nginx\n(.*?)```/s.exec(await readFile(PRODUCTION, 'utf8')) ?? [];
   const url = await startNginx(location.replace('http://shop', `http://127.0.0.1:${port}`));
