@@ -14,7 +14,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'promise-reports-vote': [/=.*/, '= null;'] },
     'agreement',
     'duelling-proposers',
-    3,
+    2,
   ),
   mutant('one promise is enough', { 'promises-of-a-majority': skip }, 'agreement', 'lease-and-drift', 3),
   mutant(
@@ -45,7 +45,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'votes-of-this-ballot': skip },
     'chosen-by-majority',
     'idle-then-restart-all',
-    61,
+    21,
   ),
   mutant(
     'replies of earlier instances are counted',
@@ -89,14 +89,14 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     },
     'agreement',
     'lease-and-drift',
-    3,
+    7,
   ),
   mutant(
     'the last reported vote wins',
     { 'highest-vote-wins': after('if (message.vote !== null) phase.highestVote = message.vote;') },
     'agreement',
     'five-nodes',
-    100,
+    26,
   ),
   mutant(
     'a ballot is used again after a restart',
@@ -105,7 +105,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     },
     'ballot-owner',
     'failing-store',
-    9,
+    2,
   ),
   mutant(
     'a ballot is sent again with another value',
@@ -126,7 +126,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     },
     'stability',
     'crash-inside-save',
-    45,
+    23,
   ),
   mutant(
     'the checksum does not advance when a vote is closed',
@@ -164,7 +164,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     'wiped-node',
     2,
   ),
-  mutant('an empty store votes in a bootstrap', { 'bootstrap-needs-consent': skip }, 'agreement', 'wiped-node', 187),
+  mutant('an empty store votes in a bootstrap', { 'bootstrap-needs-consent': skip }, 'agreement', 'wiped-node', 271),
   mutant(
     'half of the voters are a majority',
     { majority: instead('return Math.ceil(votersOf(membership).length / 2);') },
@@ -179,7 +179,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'new-voters-know-it': ['>', '>='] },
     'change-is-learned',
     'members-at-random',
-    2,
+    1,
   ),
   // With one refusal and one silent voter out of three, a ballot is neither won nor lost by count.
   mutant(
@@ -187,7 +187,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'one-rejection-is-enough': skip },
     'progress',
     'scarred',
-    14,
+    423,
   ),
   // A node distrusts a peer that says it lags and never teaches it. The peer may be honest, and its answers lost.
   mutant(
@@ -195,7 +195,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'ignored-peers-are-asked': instead('return null;'), 'learning-restores-trust': skip },
     'progress',
     'muted-learner',
-    15,
+    24,
   ),
   mutant(
     'nobody finishes a vote that its proposer left open',

@@ -22,7 +22,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'move-keeps-candidacy': [/\?\? \w+\(member\)/, '?? member.role'] },
     'one-membership',
     'members-at-random',
-    47,
+    1,
   ),
   mutant(
     'a replacement gains and takes a vote in one step',
@@ -31,7 +31,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     },
     'one-membership',
     'members-at-random',
-    2,
+    1,
   ),
   mutant(
     'a node votes with a store that is not listed',
@@ -50,28 +50,28 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'promote-when-caught-up': [' && hasCaughtUp', ''] },
     'promoted-has-caught-up',
     'slow-newcomers',
-    9,
+    2,
   ),
   mutant(
     'members are never promoted',
     { 'promote-when-caught-up': instead('return [];') },
     'progress',
     'members-at-random',
-    2,
+    11,
   ),
   mutant(
     'a replaced member stays',
     { 'replaced-member-leaves': instead('return [];') },
     'progress',
     'members-at-random',
-    12,
+    11,
   ),
   mutant(
     'a standby gets a vote before it has caught up',
     { 'standbys-catch-up': [' && hasCaughtUp', ''] },
     'promoted-has-caught-up',
     'standbys',
-    7,
+    3,
   ),
   mutant(
     'a standby takes the vote of another node in one step',
@@ -85,7 +85,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'silent-voters-are-away': instead('return true;') },
     'progress',
     'broken-disks',
-    6,
+    4,
   ),
   mutant(
     'a node stops before a majority knows its successor',
@@ -99,7 +99,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'quorum-survives-change': [/=.*/, '= null;'] },
     'progress',
     'wiped-and-readmitted',
-    78,
+    2,
   ),
   mutant(
     'a store takes writes of an older process',
@@ -109,7 +109,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     2,
   ),
   // Its store had failed for another reason. By opening it again it fenced the newer process.
-  mutant('an older process opens its store again', { 'reopen-needs-the-owner': skip }, 'fenced', 'doubled-process', 39),
+  mutant('an older process opens its store again', { 'reopen-needs-the-owner': skip }, 'fenced', 'doubled-process', 1),
   mutant(
     'a fenced process treats its store as a failing one',
     { 'fenced-is-final': [/=.*/, '= false;'] },
