@@ -146,7 +146,7 @@ for (const [what, startProxy] of [
   });
 }
 
-test('behind nginx, as documented, an app without settings lets nobody in', async (t) => {
+test('behind nginx, as documented, an app without settings refuses all clients', async (t) => {
   const port = await freePort();
   const server = createServer((_request, answer) => answer.end('shop')).listen(port, '127.0.0.1');
   const store = `embedded:${join(cluster.directory, 'shop')}`;
