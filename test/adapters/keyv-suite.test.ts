@@ -3,11 +3,11 @@
 // needs: npm registry
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { promisify } from 'node:util';
+import { scratchDirectory } from '../scratch.js';
 
 const run = promisify(execFile);
 
@@ -30,8 +30,7 @@ for (const stored of [false, true]) {
 `;
 
 test('the tests of Keyv pass in memory and with stored', async () => {
-  const cwd = await mkdtemp(join(tmpdir(), 'paxmesh-keyv-'));
-  after(() => rm(cwd, { recursive: true, force: true }));
+  const cwd = scratchDirectory();
   await writeFile(join(cwd, 'package.json'), '{"private":true,"type":"module"}');
   await writeFile(join(cwd, 'keyv.test.js'), PROGRAM);
   const options = ['--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund', '--no-update-notifier'];

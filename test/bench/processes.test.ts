@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import { isRunning, watched } from '../children.js';
-import { eventually } from '../cluster/node-process.js';
+import { until } from '../until.js';
 
 test('an interrupted benchmark leaves neither processes nor files behind', async () => {
   const program = `
@@ -18,6 +18,6 @@ test('an interrupted benchmark leaves neither processes nor files behind', async
   assert.ok(isRunning(pid) && existsSync(directory));
   benchmark.kill('SIGTERM');
   await once(benchmark, 'exit');
-  await eventually('the process has ended', () => !isRunning(pid));
+  await until('the process has ended', () => !isRunning(pid));
   assert.ok(!existsSync(directory));
 });

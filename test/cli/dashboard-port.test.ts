@@ -5,9 +5,9 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, describe, it } from 'node:test';
 import { DashboardPort } from '../../src/cli/dev/dashboard-port.js';
-import { eventually } from '../cluster/node-process.js';
 import { freePort } from '../free-port.js';
 import { sendOddRequests } from '../odd-requests.js';
+import { until } from '../until.js';
 
 const servers: Server[] = [];
 after(() => {
@@ -51,7 +51,7 @@ describe('the dashboard of paxmesh dev', () => {
     const impatient = get(url, { agent: false }).on('error', () => undefined);
     await once(servers.at(-2) as Server, 'request');
     impatient.destroy();
-    await eventually('the other node answers', () =>
+    await until('the other node answers', () =>
       ask(url, {}, AbortSignal.timeout(1000)).then(
         (answer) => answer === 'up',
         () => false,

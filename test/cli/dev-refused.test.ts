@@ -1,25 +1,19 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { paxmesh } from '../cluster/command.js';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 test('when a node refuses to start, dev prints the reason and nothing about stopping', async () => {
-  const data = mkdtempSync(join(tmpdir(), 'paxmesh-dev-'));
-  try {
-    const port = String(await freePorts(2));
-    const args = ['dev', '--nodes', '1', '--port', port, '--data', data, '--machines', '/none/seats.js'];
-    const { status, stdout, stderr } = await paxmesh(args);
-    assert.equal(status, 1);
-    assert.match(stdout, /^Paxmesh: [^\n]*\n+$/);
-    assert.match(stderr, /^paxmesh: [^\n]*seats\.js: there is no such file\n$/);
-  } finally {
-    rmSync(data, { recursive: true, force: true });
-  }
+  const data = scratchDirectory();
+  const port = String(await freePorts(2));
+  const args = ['dev', '--nodes', '1', '--port', port, '--data', data, '--machines', '/none/seats.js'];
+  const { status, stdout, stderr } = await paxmesh(args);
+  assert.equal(status, 1);
+  assert.match(stdout, /^Paxmesh: [^\n]*\n+$/);
+  assert.match(stderr, /^paxmesh: [^\n]*seats\.js: there is no such file\n$/);
 });
 
 test('dev refuses a setting that it chooses for its nodes, and says what to use', async () => {
@@ -35,19 +29,15 @@ import { attach } from '${import.meta.resolve('../../src/index.js')}';
 const node = await attach(createServer());
 await node.close();`;
   const app = ['--input-type=module', '--eval', program];
-  const afterApp = mkdtempSync(join(tmpdir(), 'paxmesh-dev-'));
-  const afterDev = mkdtempSync(join(tmpdir(), 'paxmesh-dev-'));
-  try {
-    execFileSync(process.execPath, app, { cwd: afterApp });
-    const port = String(await freePorts(2));
-    const dev = ['dev', '--nodes', '1', '--port', port, '--machines', '/none/seats.js'];
-    const { stderr } = await paxmesh(dev, { cwd: afterApp });
-    assert.equal(stderr, 'paxmesh: .paxmesh/a has the data of an app; choose another directory with --data\n');
+  const afterApp = scratchDirectory();
+  const afterDev = scratchDirectory();
+  execFileSync(process.execPath, app, { cwd: afterApp });
+  const port = String(await freePorts(2));
+  const dev = ['dev', '--nodes', '1', '--port', port, '--machines', '/none/seats.js'];
+  const { stderr } = await paxmesh(dev, { cwd: afterApp });
+  assert.equal(stderr, 'paxmesh: .paxmesh/a has the data of an app; choose another directory with --data\n');
 
-    await paxmesh(dev, { cwd: afterDev });
-    const refused = spawnSync(process.execPath, app, { cwd: afterDev, encoding: 'utf8' });
-    assert.match(refused.stderr, /ConfigError: the folder \.paxmesh has the data of paxmesh dev; set the option store/);
-  } finally {
-    for (const folder of [afterApp, afterDev]) rmSync(folder, { recursive: true, force: true });
-  }
+  await paxmesh(dev, { cwd: afterDev });
+  const refused = spawnSync(process.execPath, app, { cwd: afterDev, encoding: 'utf8' });
+  assert.match(refused.stderr, /ConfigError: the folder \.paxmesh has the data of paxmesh dev; set the option store/);
 });

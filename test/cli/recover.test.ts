@@ -2,9 +2,8 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { cp } from 'node:fs/promises';
 import { createServer } from 'node:https';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import Fastify, { type FastifyInstance } from 'fastify';
@@ -12,6 +11,7 @@ import { paxmesh } from 'paxmesh';
 import { paxmesh as command } from '../cluster/command.js';
 import { freePorts } from '../free-port.js';
 import { NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
+import { scratchDirectory } from '../scratch.js';
 
 describe('recover refuses while another member runs', () => {
   const apps = new Map<string, FastifyInstance>();
@@ -28,14 +28,13 @@ describe('recover refuses while another member runs', () => {
   }
 
   before(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'paxmesh-recover-'));
+    directory = scratchDirectory();
     port = await freePorts(3);
     const opened = await Promise.all([open('a'), open('b')]);
     await Promise.all(opened.map((app) => app.paxmesh.whenReady({ timeoutMs: 60_000 })));
   });
   after(async () => {
     await Promise.all(Array.from(apps.values(), (app) => app.close()));
-    await rm(directory, { recursive: true, force: true });
   });
 
   test('but not for a copy, which becomes a cluster of its own', async () => {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { either } from '../../client/src/abort.js';
-import { eventually } from '../cluster/node-process.js';
 import { collectGarbage } from '../live-memory.js';
+import { until } from '../until.js';
 
 test('a call ends at the timeout of its caller, also after a garbage collection', async () => {
   const signal = either(AbortSignal.timeout(200), new AbortController().signal);
@@ -11,6 +11,6 @@ test('a call ends at the timeout of its caller, also after a garbage collection'
     await pause(20);
     collectGarbage();
   }
-  await eventually('it fires', () => signal.aborted);
+  await until('it fires', () => signal.aborted);
   assert.equal(signal.reason.name, 'TimeoutError');
 });

@@ -2,11 +2,10 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
@@ -16,6 +15,7 @@ import { eventually } from '../cluster/node-process.js';
 import { openBrowser, openTab } from '../dashboard/browser.js';
 import { host } from '../embed/hosts.js';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 const run = promisify(execFile);
 const DIST = join(import.meta.dirname, '..', '..');
@@ -29,8 +29,7 @@ const RUNTIMES: Readonly<Record<string, readonly [packed: string, program: strin
   workerd: ['@cloudflare/workerd-linux-64', 'bin/workerd', ''],
 };
 
-const directory = mkdtempSync(join(tmpdir(), 'paxmesh-runtimes-'));
-after(() => rmSync(directory, { recursive: true, force: true }));
+const directory = scratchDirectory();
 /** Resolve with null, or with the reason why the runtime is missing. */
 const installed = new Map(Object.keys(RUNTIMES).map((name) => [name, install(name)]));
 

@@ -4,14 +4,13 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { watched } from '../children.js';
 import { Shell } from '../docs/shell-examples.js';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 import { paxmesh } from './command.js';
 import { keeper } from './keeper.js';
 import { CLI, cleanEnvironment, type Exit, eventually } from './node-process.js';
@@ -92,8 +91,7 @@ async function followsLog(command = ''): Promise<void> {
 }
 
 async function world(...more: string[]): Promise<{ args: readonly string[]; port: number }> {
-  const data = await mkdtemp(join(tmpdir(), 'paxmesh-dev-'));
-  keep({ close: () => rm(data, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 }) });
+  const data = scratchDirectory();
   const port = await freePorts(3);
   return { port, args: ['--port', String(port), '--data', data, ...more] };
 }

@@ -2,20 +2,19 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { chmod, writeFile } from 'node:fs/promises';
 import http from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 import { paxmesh } from './command.js';
 
-let directory = '';
+const directory = scratchDirectory();
 let settings: Record<string, string> = {};
 
 before(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'paxmesh-refusals-'));
   settings = {
     PAXMESH_NODE: 'a',
     PAXMESH_LISTEN: `127.0.0.1:${await freePort()}`,
@@ -25,7 +24,6 @@ before(async () => {
 
 after(async () => {
   await chmod(directory, 0o755);
-  await rm(directory, { recursive: true, force: true });
 });
 
 /** Permissions of files do not apply to root, unless it gives up that right. */

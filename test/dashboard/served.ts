@@ -1,11 +1,10 @@
 // A node and a browser for the tests of a suite.
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
 import type { Browser } from 'playwright-core';
 import { NodeProcess } from '../cluster/node-process.js';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 import { openBrowser } from './browser.js';
 
 export interface Served {
@@ -19,7 +18,7 @@ export interface Served {
 export function servedNode(settings: Readonly<Record<string, string>> = {}): Served {
   const served = {} as Served;
   before(async () => {
-    served.data = await mkdtemp(join(tmpdir(), 'paxmesh-dashboard-'));
+    served.data = scratchDirectory();
     const port = await freePort();
     served.node = new NodeProcess('a', port, served.data, {
       PAXMESH_MEMBERS: `a=http://127.0.0.1:${port}`,
@@ -33,7 +32,6 @@ export function servedNode(settings: Readonly<Record<string, string>> = {}): Ser
   after(async () => {
     await served.browser?.close();
     await served.node?.kill();
-    await rm(served.data, { recursive: true, force: true });
   });
   return served;
 }

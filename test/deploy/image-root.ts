@@ -1,10 +1,10 @@
 // Runs the image without a container runtime: the last stage of the Dockerfile in its own root directory, where the programs of
 // this machine replace those of the base image.
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { scratchDirectory } from '../scratch.js';
 
 const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
 /** The user `node` of the base image. */
@@ -31,7 +31,7 @@ mount -o remount,ro "$root/usr/local"
 exec chroot --userspec=${OTHER_USER}:${OTHER_USER} "$root" "$@"`;
 
 export class ImageRoot {
-  readonly directory = mkdtempSync(join(tmpdir(), 'paxmesh-image-'));
+  readonly directory = scratchDirectory();
   readonly #stage =
     readFileSync(join(ROOT, 'Dockerfile'), 'utf8')
       .split(/^FROM /m)
@@ -59,10 +59,6 @@ export class ImageRoot {
     };
     const enter = ['unshare', '--mount', 'sh', '-c', ENTER, 'sh', this.directory, data, this.#instruction('RUN')];
     return { argv: [...enter, ...command], env };
-  }
-
-  remove(): void {
-    rmSync(this.directory, { recursive: true, force: true });
   }
 
   #instruction(name: string): string {

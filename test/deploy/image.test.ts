@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { watched } from '../children.js';
 import { eventually } from '../cluster/node-process.js';
 import { freePorts } from '../free-port.js';
@@ -16,7 +16,6 @@ let image: ImageRoot;
 before(() => {
   image = new ImageRoot();
 });
-after(() => image.remove());
 
 test('three nodes start from the image in a read-only root as another user, and commit a value', async () => {
   const first = await freePorts(3);

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { VERSION } from '../../src/node/version.js';
 import { watched } from '../children.js';
+import { scratchDirectory } from '../scratch.js';
 
 const RELEASE = fileURLToPath(new URL('../../scripts/release.js', import.meta.url));
 
@@ -31,7 +31,7 @@ test('a release that failed after its first package can be repeated', async () =
   });
   await once(registry.listen(0, '127.0.0.1'), 'listening');
   const address = `127.0.0.1:${(registry.address() as AddressInfo).port}`;
-  const directory = await mkdtemp(join(tmpdir(), 'paxmesh-release-'));
+  const directory = scratchDirectory();
   try {
     const userconfig = join(directory, 'npmrc');
     await writeFile(userconfig, `//${address}/:_authToken=any\ncache=${directory}\nignore-scripts=true\n`);
@@ -49,6 +49,5 @@ test('a release that failed after its first package can be repeated', async () =
     );
   } finally {
     registry.close();
-    await rm(directory, { recursive: true, force: true });
   }
 });

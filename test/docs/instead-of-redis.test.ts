@@ -1,20 +1,21 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { watched } from '../children.js';
-import { cleanEnvironment, eventually } from '../cluster/node-process.js';
+import { cleanEnvironment } from '../cluster/node-process.js';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
+import { until } from '../until.js';
 
 test('the server in docs/instead-of-redis.md works as it is', async () => {
   const root = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
   const [, program = ''] = /```js\n(.*?)```/s.exec(readFileSync(join(root, 'docs/instead-of-redis.md'), 'utf8')) ?? [];
   const port = await freePort();
-  const cwd = mkdtempSync(join(tmpdir(), 'paxmesh-docs-'));
+  const cwd = scratchDirectory();
   // Below the package, so that it finds what it imports.
   const file = join(root, `dist/instead-of-redis-${port}.mjs`);
   writeFileSync(file, program.replace('3000', `${port}, '127.0.0.1'`));
@@ -22,10 +23,10 @@ test('the server in docs/instead-of-redis.md works as it is', async () => {
   after(async () => {
     const ended = once(server, 'exit');
     if (server.kill('SIGKILL')) await ended;
-    for (const path of [file, cwd]) rmSync(path, { recursive: true, force: true });
+    rmSync(file);
   });
   const url = `http://127.0.0.1:${port}`;
-  await eventually('the server answers', async () => (await fetch(url).catch(() => null))?.status === 200);
+  await until('the server answers', async () => (await fetch(url).catch(() => null))?.status === 200);
   const first = await fetch(url);
   // The session is stored when the answer is complete.
   await first.text();

@@ -3,14 +3,14 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { watched } from '../children.js';
 import { CLI, cleanEnvironment, eventually } from '../cluster/node-process.js';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 import { examplesOf, outputPattern, Shell } from './shell-examples.js';
 
 const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
@@ -71,7 +71,7 @@ function withNewMembers({ source }: RegExp): RegExp {
 }
 
 test('the examples for operators print what the pages show', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'paxmesh-operations-'));
+  const directory = scratchDirectory();
   mkdirSync(join(directory, 'bin'));
   writeFileSync(join(directory, 'bin/paxmesh'), `#!/bin/sh\nexec "${process.execPath}" "${CLI}" "$@"\n`, {
     mode: 0o755,
@@ -110,6 +110,5 @@ test('the examples for operators print what the pages show', async () => {
   } finally {
     shell.close();
     await nodes.stopAll();
-    rmSync(directory, { recursive: true, force: true });
   }
 });

@@ -1,10 +1,10 @@
 // only in test:all
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { scratchDirectory } from '../scratch.js';
 import { runFastifyApp } from './fastify-app.js';
 import { runPage } from './run-page.js';
 
@@ -21,9 +21,8 @@ test('the documents show the programs of examples as they are', () => {
   assert.ok(isIn('docs/shared-objects.md', 'public/index.html'));
 });
 
-test('the Fastify server of README.md commits what it is sent', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'paxmesh-readme-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+test('the Fastify server of README.md commits what it is sent', async () => {
+  const directory = scratchDirectory();
   mkdirSync(join(directory, 'node_modules'));
   symlinkSync(ROOT, join(directory, 'node_modules/paxmesh'));
   symlinkSync(join(ROOT, 'node_modules/fastify'), join(directory, 'node_modules/fastify'));

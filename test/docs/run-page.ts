@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { watched } from '../children.js';
 import { CLI, cleanEnvironment } from '../cluster/node-process.js';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 import { examplesOf, outputPattern, pastedIn, Shell } from './shell-examples.js';
 
 const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
@@ -29,7 +29,7 @@ export async function runPage(document: string, options: Options = {}): Promise<
   const markdown = readFileSync(join(ROOT, document), 'utf8');
   const examples = [...examplesOf(markdown), ...pastedIn(markdown)];
   assert.ok(examples.length > 1);
-  const directory = mkdtempSync(join(tmpdir(), 'paxmesh-docs-'));
+  const directory = scratchDirectory();
   writeFileSync(join(directory, '.curlrc'), 'silent\nshow-error\n');
   const env = cleanEnvironment({ CURL_HOME: directory, ...settings });
   const [, program = ''] = /^```js\n([\s\S]*?)^```$/m.exec(markdown) ?? [];
@@ -47,7 +47,6 @@ export async function runPage(document: string, options: Options = {}): Promise<
   } finally {
     shell.close();
     await cluster.stop();
-    rmSync(directory, { recursive: true, force: true });
   }
 }
 

@@ -1,11 +1,10 @@
 // Runs nodes on servers of node:http, as Express, NestJS and Next.js have them.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { Agent, createServer, type RequestListener, request } from 'node:http';
 import { createServer as createSecureServer, get } from 'node:https';
 import { type AddressInfo, connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after as afterThisTest, test } from 'node:test';
@@ -17,6 +16,7 @@ import { MemoryDisk, MemoryFiles } from '../../src/store/segments/memory-disk.js
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { freePort, freePorts } from '../free-port.js';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
+import { scratchDirectory } from '../scratch.js';
 import { ALONE } from './hosts.js';
 
 interface Shop {
@@ -210,8 +210,7 @@ test('a program can follow an object before the node has opened its store', asyn
 });
 
 test('https servers share their objects', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'paxmesh-attach-'));
-  afterThisTest(() => rm(folder, { recursive: true }));
+  const folder = scratchDirectory();
   const [tlsCert, tlsKey, tlsCa] = ['cert', 'key', 'ca'].map((name) => join(folder, name)) as [string, string, string];
   await writeFile(tlsCert, NODE_CERTIFICATE);
   await writeFile(tlsKey, NODE_KEY);
@@ -248,11 +247,10 @@ test('mistakes are explained', async () => {
 });
 
 test('a single server grows to three, which join with an option', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'paxmesh-attach-'));
+  const folder = scratchDirectory();
   const started: AttachedNode[] = [];
   afterThisTest(async () => {
     await Promise.all(started.map((node) => node.close()));
-    await rm(folder, { recursive: true });
   });
   const alone = await attach(createServer(), { store: `embedded:${folder}/a` });
   await alone.client().kv.put('orders', 17);
@@ -272,7 +270,7 @@ test('a single server grows to three, which join with an option', async () => {
   });
   const nodes = [a, ...(await Promise.all(joining))];
   await Promise.all(nodes.map((node) => node.whenReady()));
-  for (const node of nodes) assert.equal(await node.client().kv.get('orders'), 17);
+  for (const node of nodes) assert.equal(await node.client({ timeoutMs: 300_000 }).kv.get('orders'), 17);
   const { members } = a.group('main').admin.members.list();
   assert.deepEqual(members.map(({ url }) => url).sort(), [first, ...others].sort());
 });

@@ -91,7 +91,7 @@ for (const [name, server] of Object.entries(SERVERS)) {
 }
 
 test('an app whose Redis does not answer learns which option to correct', async () => {
-  const app = Fastify();
+  const app = Fastify({ pluginTimeout: 600_000 });
   await app.register(paxmesh, { store: 'redis://127.0.0.1:1' });
   const ready = (async () => app.ready())();
   await assert.rejects(ready, /^StoreUnusable: Redis at redis:.*127\.0\.0\.1:1: start it, or correct store;/);

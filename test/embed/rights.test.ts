@@ -1,27 +1,24 @@
 // Tries to get rights in an app without proving anything: with headers, from this machine, and from other web pages.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, request, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type AttachedNode, attach, type PaxmeshOptions } from 'paxmesh';
 import { NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
 import { RawPeer } from '../net/mesh-world.js';
+import { scratchDirectory } from '../scratch.js';
 import { host } from './hosts.js';
 
 const UPDATE = JSON.stringify({ by: 'x', base: 1e9, reads: [], changes: [['customers/ada', { card: 'stolen' }]] });
 
 /** Starts an app in several processes, as far as its nodes can tell, and returns the last one. */
 async function start(processes: number, options: PaxmeshOptions = {}) {
-  const store = await mkdtemp(join(tmpdir(), 'paxmesh-rights-'));
+  const store = scratchDirectory();
   const nodes: AttachedNode[] = [];
   after(async () => {
     for (const node of nodes.reverse()) await node.close();
-    await rm(store, { recursive: true });
   });
   const servers = Array.from({ length: processes }, () => createServer());
   for (const server of servers) {

@@ -1,14 +1,13 @@
 // only in test:all
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { Agent, request } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import express from 'express';
 import { attach, type EmbeddedNode } from 'paxmesh';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 import { ALONE, host } from './hosts.js';
 
 const CLIENTS = 60;
@@ -67,7 +66,7 @@ interface Shop {
 }
 
 test('no order fails while three servers restart one after the other, although each order takes seconds', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'paxmesh-rolling-'));
+  const directory = scratchDirectory();
   const ports = [await freePort(), await freePort(), await freePort()];
   const members = ports.map((port, place) => `${'abc'[place]}=http://127.0.0.1:${port}`);
   const order = async (node: EmbeddedNode): Promise<string> => {
@@ -117,5 +116,4 @@ test('no order fails while three servers restart one after the other, although e
   assert.equal(await shops[0]?.node.client().kv.get('orders'), sent);
   proxy.close();
   await Promise.all(shops.map((shop) => shop.close()));
-  await rm(directory, { recursive: true });
 });

@@ -1,10 +1,10 @@
 // A store that fails when a test says so.
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { GroupApi } from '../../src/engine/api.js';
 import { MemoryDisk, MemoryFiles } from '../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { until } from '../until.js';
 import { loneNode } from './single-node.js';
 
 export class FailingStore extends SegmentStore {
@@ -75,12 +75,4 @@ export async function restartedNode(context: TestContext): Promise<{ group: Grou
   assert.ok(group !== undefined);
   await group.proposals.submit(VALUE);
   return { group, store };
-}
-
-/** Looks for it some 10 s long: the pauses between attempts to open the store grow. */
-export async function until(what: string, holds: () => boolean): Promise<void> {
-  for (let looks = 0; !holds(); looks++) {
-    assert.ok(looks < 2000, what);
-    await sleep(5);
-  }
 }

@@ -4,8 +4,6 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -13,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { cleanEnvironment } from '../cluster/node-process.js';
 import { LOST, openBrowser, openTab } from '../dashboard/browser.js';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 const EXAMPLE = fileURLToPath(new URL('examples/answer/', import.meta.resolve('#package.json')));
 const QUESTION = 'Can you lose your place?';
@@ -26,7 +25,7 @@ interface Answer {
 }
 
 test('an answer is whole although its servers are killed in the middle of a sentence', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'paxmesh-answer-'));
+  const folder = scratchDirectory();
   const port = await freePorts(4);
   const env = cleanEnvironment({ PORT: String(port) });
   const program = spawn(process.execPath, [join(EXAMPLE, 'start.js')], { cwd: folder, env, stdio: 'ignore' });
@@ -37,7 +36,6 @@ test('an answer is whole although its servers are killed in the middle of a sent
     stop();
     await once(program, 'exit');
     process.off('exit', stop);
-    await rm(folder, { recursive: true });
   });
 
   const { restOf } = await import(join(EXAMPLE, 'model.js'));

@@ -2,19 +2,17 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 import { runExample } from './run-example.js';
 
 describe('examples', () => {
   test('kv: a node that was killed has what the others have, and each change once', async () => {
     const port = await freePorts(3);
-    const folder = await mkdtemp(join(tmpdir(), 'paxmesh-kv-'));
+    const folder = scratchDirectory();
     const ids = ['a', 'b', 'c'];
     const start = async (id: string) => {
       const program = fileURLToPath(new URL('../../examples/kv.js', import.meta.url));
@@ -49,7 +47,6 @@ describe('examples', () => {
       ]);
     } finally {
       for (const child of children) child.kill('SIGKILL');
-      await rm(folder, { recursive: true });
     }
   });
 

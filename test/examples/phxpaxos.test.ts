@@ -3,14 +3,12 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { watched } from '../children.js';
 import { cleanEnvironment, eventually } from '../cluster/node-process.js';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 class Terminal {
   readonly port: number;
@@ -50,11 +48,10 @@ async function three(program: string): Promise<readonly Terminal[]> {
   const first = await freePorts(3);
   const ports = [first, first + 1, first + 2];
   const all = ports.map((port) => `127.0.0.1:${port}`).join();
-  const folder = await mkdtemp(join(tmpdir(), 'paxmesh-sample-'));
+  const folder = scratchDirectory();
   const terminals = ports.map((port) => new Terminal(program, port, all, folder));
   after(async () => {
     await Promise.all(terminals.map((terminal) => terminal.kill()));
-    await rm(folder, { recursive: true });
   });
   return terminals;
 }

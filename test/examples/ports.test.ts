@@ -1,19 +1,19 @@
 // Runs the suites of `paxmesh/test` on the example's own store and network, and then a cluster with them.
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import Fastify from 'fastify';
 import { FileStore } from '../../examples/ports/file-store.js';
 import { LocalNetwork } from '../../examples/ports/local-network.js';
 import { paxmesh } from '../../src/index.js';
 import { logStoreSuite, transportSuite } from '../../src/test.js';
+import { scratchDirectory } from '../scratch.js';
 
 describe('a store of your own', () => {
   logStoreSuite(test, async () => {
-    const directory = await mkdtemp(join(tmpdir(), 'own-store-'));
+    const directory = scratchDirectory();
     return { store: () => new FileStore(directory), destroy: () => rm(directory, { recursive: true }) };
   });
 });
@@ -37,8 +37,7 @@ describe('a network of your own', () => {
 });
 
 test('a cluster with its own store and network keeps its values when all nodes are started again', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'own-ports-'));
-  after(() => rm(directory, { recursive: true }));
+  const directory = scratchDirectory();
   const ids = ['a', 'b', 'c'];
   const members = ids.map((id) => ({ id, url: `http://${id}.test` }));
   const start = async () => {

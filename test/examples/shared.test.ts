@@ -3,8 +3,6 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -12,18 +10,17 @@ import { fileURLToPath } from 'node:url';
 import { watched } from '../children.js';
 import { cleanEnvironment } from '../cluster/node-process.js';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 const EXAMPLES = fileURLToPath(new URL('examples/shared/', import.meta.resolve('#package.json')));
 
 class Program implements AsyncDisposable {
   readonly #url: string;
-  readonly #folder: string;
   readonly #child: ReturnType<typeof spawn>;
   output = '';
 
   constructor(name: string, port: number, folder: string) {
     this.#url = `http://127.0.0.1:${port}`;
-    this.#folder = folder;
     const env = cleanEnvironment({ PORT: String(port) });
     const file = join(EXAMPLES, `${name}.js`);
     this.#child = watched(spawn(process.execPath, [file], { cwd: folder, env, stdio: ['ignore', 'pipe', 'inherit'] }));
@@ -33,7 +30,7 @@ class Program implements AsyncDisposable {
   }
 
   static async start(name: string): Promise<Program> {
-    const program = new Program(name, await freePort(), await mkdtemp(join(tmpdir(), 'paxmesh-example-')));
+    const program = new Program(name, await freePort(), scratchDirectory());
     while ((await program.ask('GET', '/none').catch(() => null)) === null) await pause(50);
     return program;
   }
@@ -66,7 +63,6 @@ class Program implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#child.kill('SIGKILL');
     await once(this.#child, 'close');
-    await rm(this.#folder, { recursive: true });
   }
 }
 

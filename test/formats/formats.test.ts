@@ -1,10 +1,9 @@
 // Opens what released versions wrote. If you change a format, keep reading the one of the last release.
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { crc32, gunzipSync } from 'node:zlib';
 import { loadConfig } from '../../src/node/config/config.js';
 import { restoreStore } from '../../src/node/restore-store.js';
@@ -12,14 +11,11 @@ import { PROTOCOLS } from '../../src/state/format/protocol.js';
 import { createStore } from '../../src/store/open-store.js';
 import { SEGMENT_HEADER_BYTES, segmentFile } from '../../src/store/segments/segment.js';
 import { host } from '../embed/hosts.js';
+import { scratchDirectory } from '../scratch.js';
 import { releases, SAMPLES } from './builds.js';
 import { check, count } from './sample.js';
 
-let directory = '';
-before(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'paxmesh-formats-'));
-});
-after(() => rm(directory, { recursive: true, force: true }));
+const directory = scratchDirectory();
 
 test('leaves a store alone whose files have a later protocol', async () => {
   const folder = join(directory, 'later');

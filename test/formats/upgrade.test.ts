@@ -3,10 +3,9 @@
 // needs: redis-server
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, describe, type TestContext, test } from 'node:test';
+import { describe, type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
 import { brotliDecompressSync } from 'node:zlib';
 import type { ClusterNode } from '../../src/engine/views.js';
@@ -15,14 +14,14 @@ import { Load } from '../cluster/load.js';
 import { cleanEnvironment, eventually, type NodeProcess } from '../cluster/node-process.js';
 import { verify } from '../cluster/verify.js';
 import { RedisServer } from '../redis-server.js';
+import { scratchDirectory } from '../scratch.js';
 import { ADDITIONS, buildNext, KEPT_BUILD, ROOT, releases, SAMPLES } from './builds.js';
 
 /** Longer than a test may wait, so writes that need a lease to expire fail the test, on any machine. */
 const LEASE_MS = '600000';
 const NEXT_VERSION = '99.0.0';
 
-const directory = await mkdtemp(join(tmpdir(), 'paxmesh-builds-'));
-after(() => rm(directory, { recursive: true, force: true }));
+const directory = scratchDirectory();
 await symlink(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
 const [OLD, NEXT] = [join(directory, 'old.mjs'), join(directory, 'next.mjs')];
 await writeFile(OLD, brotliDecompressSync(await readFile(join(SAMPLES, releases().at(-1) ?? '', KEPT_BUILD))));

@@ -7,7 +7,8 @@ import { afterEach, beforeEach, describe, type TestContext, test } from 'node:te
 import timers from 'node:timers';
 import { ask } from '../../src/conformance/transport.js';
 import type { PeerMessage } from '../../src/engine/messages.js';
-import { FRAME_BYTES_MAX, keyOf, MeshNode, type RawOptions, RawPeer, until } from './mesh-world.js';
+import { until } from '../until.js';
+import { FRAME_BYTES_MAX, keyOf, MeshNode, type RawOptions, RawPeer } from './mesh-world.js';
 import { withLaterType } from './messages.js';
 
 const SECRET = 'the secret of this cluster';

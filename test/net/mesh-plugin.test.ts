@@ -11,8 +11,9 @@ import type { TraceNote } from '../../src/engine/ports.js';
 import { BUFFER_BYTES } from '../../src/net/limits.js';
 import { Mesh } from '../../src/net/mesh.js';
 import meshPlugin from '../../src/node/http/mesh.js';
+import { until } from '../until.js';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY, STRANGER_CERTIFICATE, STRANGER_KEY } from './certificates.js';
-import { FRAME_BYTES_MAX, until } from './mesh-world.js';
+import { FRAME_BYTES_MAX } from './mesh-world.js';
 
 interface Served {
   readonly app: FastifyInstance;

@@ -11,18 +11,9 @@ import { Handshake, type HandshakeSelf, type Session, stretchSecret } from '../.
 import { BUFFER_BYTES } from '../../src/net/limits.js';
 import { Mesh, type MeshOptions } from '../../src/net/mesh.js';
 import { freePort } from '../free-port.js';
+import { until } from '../until.js';
 
-/** A limit for broken runs. */
-const TIMEOUT_MS = 120_000;
 export const FRAME_BYTES_MAX = 2 * 1024 * 1024;
-
-export async function until(what: string, condition: () => boolean): Promise<void> {
-  const deadline = performance.now() + TIMEOUT_MS;
-  while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`timed out waiting for: ${what}`);
-    await sleep(2);
-  }
-}
 
 const keys = new Map<string, Buffer>();
 
@@ -159,7 +150,6 @@ export class RawPeer {
 
   /** Completes the handshake as the given node. */
   async shake({ secret = null, ...self }: RawSelf, expected: string): Promise<this> {
-    await this.open();
     const whole = {
       store: `store-of-${self.id}`,
       url: '',
@@ -171,6 +161,8 @@ export class RawPeer {
       ...self,
       secrets: secret === null ? [] : [keyOf(secret)],
     };
+    // After the slow `keyOf`, because the node limits the time of a handshake.
+    await this.open();
     const handshake = new Handshake('initiator', whole, expected);
     this.post(handshake.open());
     for (let step = 0; this.session === null; step++) {

@@ -9,7 +9,8 @@ import type { TraceNote } from '../../src/engine/ports.js';
 import { HEARTBEAT_MS, RECONNECT_MS, SILENCE_MS_MAX } from '../../src/net/limits.js';
 import type { MeshOptions } from '../../src/net/mesh.js';
 import { freePort } from '../free-port.js';
-import { FRAME_BYTES_MAX, MeshNode, RawPeer, until } from './mesh-world.js';
+import { until } from '../until.js';
+import { FRAME_BYTES_MAX, MeshNode, RawPeer } from './mesh-world.js';
 
 describe('the mesh', () => {
   const nodes: MeshNode[] = [];

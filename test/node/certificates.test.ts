@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import type { TraceNote } from '../../src/engine/ports.js';
 import { Certificates } from '../../src/node/certificates.js';
 import { loadTls, type TlsFiles } from '../../src/node/config/parsers.js';
 import { NODE_CERTIFICATE, NODE_KEY, STRANGER_CERTIFICATE, STRANGER_KEY } from '../net/certificates.js';
+import { scratchDirectory } from '../scratch.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'paxmesh-certificates-'));
-after(() => rmSync(directory, { recursive: true }));
+const directory = scratchDirectory();
 const paths = { cert: join(directory, 'cert.pem'), key: join(directory, 'key.pem'), ca: null };
 
 test('renewed files are used when certificate and key fit together, and until then the old ones', () => {

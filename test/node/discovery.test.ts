@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, test } from 'node:test';
 import { Seeds, type SeedsOptions } from '../../src/node/discovery.js';
 import { freePort } from '../free-port.js';
+import { until } from '../until.js';
 
 const open: { close(): unknown }[] = [];
 afterEach(() => {
@@ -54,33 +55,25 @@ class Asker {
     open.push(asker);
     asker.start();
   }
-
-  async until(holds: () => boolean): Promise<void> {
-    const until = performance.now() + 10_000;
-    while (!holds()) {
-      assert.ok(performance.now() < until, `never: ${holds}; ${JSON.stringify([this.guests, this.events])}`);
-      await new Promise((resolve) => setTimeout(resolve, 5));
-    }
-  }
 }
 
 test('every seed that answers is invited once, without a token, until the members include this node', async () => {
   const a = await answering(() => 'a');
   const b = await answering(() => 'b');
   const asker = new Asker([a.url, b.url]);
-  await asker.until(() => a.asked.length >= 3 && b.asked.length >= 3);
+  await until('both seeds were asked three times', () => a.asked.length >= 3 && b.asked.length >= 3);
   assert.deepEqual(asker.guests.sort(), [`a=${a.url}`, `b=${b.url}`]);
   assert.deepEqual(new Set(a.asked), new Set(['GET /mesh no token']));
   assert.equal(asker.events.length, 2);
   asker.isDone = true;
-  await asker.until(() => asker.guests.length === 0);
+  await until('the guests are forgotten', () => asker.guests.length === 0);
 });
 
 test('a node that is a member already asks no seed', async () => {
   const a = await answering(() => 'a');
   let askedWhetherNamed = 0;
   const asker = new Asker([a.url], { isDone: () => ++askedWhetherNamed > 0 });
-  await asker.until(() => askedWhetherNamed === 1);
+  await until('it has checked whether it is a member', () => askedWhetherNamed === 1);
   await new Promise((resolve) => setTimeout(resolve, 30));
   assert.deepEqual([a.asked, asker.guests], [[], []]);
 });
@@ -91,11 +84,11 @@ test('a seed that is down is asked again, and the reason is logged once', async 
   gone.server.close();
   await once(gone.server, 'close');
   const asker = new Asker([gone.url]);
-  await asker.until(() => asker.events.length > 0);
+  await until('the failure is logged', () => asker.events.length > 0);
   await new Promise((resolve) => setTimeout(resolve, 30));
   assert.deepEqual(asker.events, [`${gone.url} ECONNREFUSED`]);
   await answering(() => 'a', port);
-  await asker.until(() => asker.guests.length > 0);
+  await until('the seed is invited', () => asker.guests.length > 0);
   assert.deepEqual(asker.guests, [`a=${gone.url}`]);
 });
 
@@ -104,7 +97,7 @@ test('a seed that is this node itself, or is no node, is not invited', async () 
   const stranger = await answering(() => null);
   const odd = await answering(() => 'Not An Id');
   const asker = new Asker([me.url, stranger.url, odd.url]);
-  await asker.until(() => [me, stranger, odd].every(({ asked }) => asked.length >= 2));
+  await until('each seed was asked twice', () => [me, stranger, odd].every(({ asked }) => asked.length >= 2));
   assert.deepEqual(asker.guests, []);
   assert.equal(asker.events.filter((event) => event.endsWith('not a Paxmesh node')).length, 2);
 });
@@ -113,16 +106,16 @@ test('another node at the address of a seed replaces the previous one', async ()
   let name = 'a';
   const { url } = await answering(() => name);
   const asker = new Asker([url]);
-  await asker.until(() => asker.guests.length === 1);
+  await until('the first node is invited', () => asker.guests.length === 1);
   name = 'b';
-  await asker.until(() => asker.guests.includes(`b=${url}`));
+  await until('the second node is invited', () => asker.guests.includes(`b=${url}`));
   assert.deepEqual(asker.guests, [`b=${url}`]);
 });
 
 test('after close all invited nodes are forgotten and no seed is asked', async () => {
   const a = await answering(() => 'a');
   const asker = new Asker([a.url]);
-  await asker.until(() => asker.guests.length === 1);
+  await until('the seed is invited', () => asker.guests.length === 1);
   open.at(-1)?.close();
   assert.deepEqual(asker.guests, []);
   const asked = a.asked.length;

@@ -1,11 +1,11 @@
 // only in test:all
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { NodeProcess } from '../cluster/node-process.js';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 /** `paxmesh/core` of the bundle that the node runs. */
 const CORE = join(import.meta.dirname, '..', '..', 'lib', 'core', 'index.js');
@@ -14,7 +14,7 @@ const machine = (apply: string): string => `import { InvariantBroken } from '${C
 export const broken = { name: 'broken', apply: () => ${apply} };`;
 
 test('a node that finds a broken invariant while it starts ends with 70, so that it is not started again', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'paxmesh-'));
+  const directory = scratchDirectory();
   const machines = join(directory, 'machines.mjs');
   writeFileSync(machines, machine('({ result: null })'));
   const port = await freePort();
@@ -38,6 +38,5 @@ test('a node that finds a broken invariant while it starts ends with 70, so that
     assert.match(node.stderr, /^paxmesh: stopped because an invariant is broken: [^\n]+\n$/);
   } finally {
     await node.kill();
-    rmSync(directory, { recursive: true });
   }
 });

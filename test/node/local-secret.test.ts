@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { localSecrets } from '../../src/node/local-secret.js';
+import { scratchDirectory } from '../scratch.js';
 
 const FILE = '.paxmesh-secret';
-const root = mkdtempSync(join(tmpdir(), 'paxmesh-secret-'));
-after(() => rmSync(root, { recursive: true }));
+const root = scratchDirectory();
 
 function folder(name: string): string {
   const path = join(root, name);

@@ -1,16 +1,15 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { closeSync, constants, createReadStream, mkdtempSync, openSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, constants, createReadStream, openSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { LogOutput } from '../../src/node/log-output.js';
 import { eventually, NodeProcess } from '../cluster/node-process.js';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'paxmesh-log-'));
-test.after(() => rmSync(directory, { recursive: true }));
+const directory = scratchDirectory();
 
 test('lines that a pipe does not take are dropped and counted, and the others arrive whole and in order', async () => {
   const path = join(directory, 'pipe');

@@ -3,13 +3,12 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { watched } from '../children.js';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 const KILLS = 6;
 const TRANSFERS = 20;
@@ -18,7 +17,7 @@ const SERVER = join(import.meta.dirname, 'bank-server.js');
 type Bank = readonly [accounts: Record<string, number>, transfers: Record<string, number>];
 
 test('money that is moved between accounts keeps its sum, and no confirmed transfer is lost', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'paxmesh-bank-'));
+  const directory = scratchDirectory();
   const port = await freePorts(3);
   const ids = ['a', 'b', 'c'];
   const members = ids.map((id, place) => `${id}=http://127.0.0.1:${port + place}`).join();
@@ -72,5 +71,4 @@ test('money that is moved between accounts keeps its sum, and no confirmed trans
     child.kill('SIGKILL');
     await once(child, 'close');
   }
-  await rm(directory, { recursive: true });
 });

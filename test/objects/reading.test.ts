@@ -1,21 +1,18 @@
 // Tests when the objects of a server can be read.
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { type AttachedNode, attach, shared } from 'paxmesh';
 import { define } from '../../src/embed/objects/shared-functions.js';
 import { freePorts } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 const stock = shared('stock', { apples: 0 });
-const folder = await mkdtemp(join(tmpdir(), 'paxmesh-reading-'));
+const folder = scratchDirectory();
 const started: AttachedNode[] = [];
 after(async () => {
   for (const node of started) await node.close();
-  // A node that was about to take over can still create its folder for sockets.
-  await rm(folder, { recursive: true, maxRetries: 10 });
 });
 const port = await freePorts(2);
 const members = ['a', 'b'].map((id, place) => `${id}=http://127.0.0.1:${port + place}`);

@@ -2,15 +2,13 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import type { FastifyInstance } from 'fastify';
 import { type EmbeddedNode, PaxmeshError, type PaxmeshOptions, type RunningJob } from 'paxmesh';
 import { eventually } from '../cluster/node-process.js';
 import { host } from '../embed/hosts.js';
 import { freePort } from '../free-port.js';
+import { scratchDirectory } from '../scratch.js';
 
 async function servers(
   options: Partial<PaxmeshOptions> = {},
@@ -72,7 +70,7 @@ test('without a majority, objects can be read, and update says whether the chang
 });
 
 test('a server that cannot reach the others gives up its locks and jobs before those could take it for dead', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'paxmesh-servers-'));
+  const folder = scratchDirectory();
   const [one, ...others] = (await servers({ timeoutMs: 2000 }, (node) => {
     return `embedded:${folder}/${node}`;
   })) as [FastifyInstance, ...FastifyInstance[]];
@@ -90,7 +88,6 @@ test('a server that cannot reach the others gives up its locks and jobs before t
   await ended;
   assert.equal(lock.isHeld, false);
   await one.close();
-  await rm(folder, { recursive: true });
 });
 
 test('when a server stops, others do the jobs that it has not finished, and that counts as no attempt', async () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { eventually } from '../cluster/node-process.js';
+import { until } from '../until.js';
 import { buildStateEdge, type StateGroup } from './state-edge.js';
 
 describe('a caller that is gone', () => {
@@ -37,6 +37,6 @@ describe('a caller that is gone', () => {
   };
   it('keeps no lock', async () => {
     await cut('PUT', '/locks?name=l', { owner: 'a', ttlMs: 60_000 });
-    await eventually('the lock is free', async () => (await fetch(`${url}/locks?name=l`)).status === 404);
+    await until('the lock is free', async () => (await fetch(`${url}/locks?name=l`)).status === 404);
   });
 });

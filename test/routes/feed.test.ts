@@ -235,15 +235,17 @@ describe('the feed', () => {
     lively.socket.terminate();
   });
 
-  it('closes with 1001 when the node shuts down, without waiting for the client', async () => {
+  it('closes with 1001 when the node shuts down, without waiting for the client', async (t) => {
     const polite = new Client(`${ws}/feed`);
     const mute = new Client(`${ws}/feed`);
     await Promise.all([polite.take(1), mute.take(1)]);
     mute.socket.pause();
-    const before = performance.now();
+    // The library gives up on a client after thirty seconds. Without that timer, waiting for the client would hang.
+    const { setTimeout } = globalThis;
+    t.mock.method(globalThis, 'setTimeout', (work: () => void, ms: number) =>
+      ms < 30_000 ? setTimeout(work, ms) : setTimeout(() => undefined),
+    );
     await edge.app.close();
-    // The library would wait for thirty seconds.
-    assert.ok(performance.now() - before < 20_000);
     assert.equal(edge.node.drains, 1);
     assert.equal(await polite.closed, 1001);
     mute.socket.terminate();

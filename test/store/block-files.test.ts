@@ -1,26 +1,23 @@
 // Damages the files that hold the blocks of checkpoints. Only the damaged blocks may be lost.
 // only in test:all
 import assert from 'node:assert/strict';
-import { mkdtempSync } from 'node:fs';
-import { copyFile, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { copyFile, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { bytesOf, one, record } from '../../src/conformance/log-store-world.js';
 import type { DiskFile } from '../../src/store/segments/disk.js';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { scratchDirectory } from '../scratch.js';
 import { textOfBlock, writtenBeforeKill } from './committing-child.js';
 import { blockFile, SLOT_BYTES } from './segment-files.js';
 
 const TEXTS = ['zero '.repeat(30), 'one', 'two '.repeat(50)] as const;
 
 // Tests that are declared after an await would belong to no file.
-const root = mkdtempSync(join(tmpdir(), 'paxmesh-blocks-'));
+const root = scratchDirectory();
 let directories = 0;
 const newDirectory = (): string => join(root, `store-${directories++}`);
-
-after(() => rm(root, { recursive: true, force: true }));
 
 function fileOf(directory: string, group: string, name: string): string {
   return join(directory, blockFile(group, name));

@@ -1,14 +1,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after } from 'node:test';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { MemoryDisk } from '../../src/store/segments/memory-disk.js';
+import { scratchDirectory } from '../scratch.js';
 import { LossyDisk } from '../world/lossy-disk.js';
 import { diskSuite } from './disk-suite.js';
 
-const root = mkdtempSync(join(tmpdir(), 'paxmesh-disks-'));
-after(() => rmSync(root, { recursive: true }));
+const root = scratchDirectory();
 
 diskSuite('files', async () => {
   const directory = mkdtempSync(join(root, 'a-'));

@@ -2,8 +2,7 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
@@ -11,6 +10,7 @@ import { ballot, one, record } from '../../src/conformance/log-store-world.js';
 import type { LogStore } from '../../src/engine/log-store.js';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { scratchDirectory } from '../scratch.js';
 import { LossyDisk } from '../world/lossy-disk.js';
 import { storeOn } from './crash.js';
 import { fullStoreTest } from './full-store-suite.js';
@@ -59,11 +59,10 @@ test('a store opens on a disk that others have filled, and never advises to leav
 
 /** Returns null when this user may not mount a file system. */
 async function fileSystem(context: TestContext, megabytes: number): Promise<string | null> {
-  const directory = await mkdtemp(join(tmpdir(), 'paxmesh-full-'));
+  const directory = scratchDirectory();
   const mount = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${megabytes}m`, 'tmpfs', directory]);
   context.after(async () => {
     if (mount.status === 0) spawnSync('umount', [directory]);
-    await rm(directory, { recursive: true, force: true });
   });
   return mount.status === 0 ? directory : null;
 }

@@ -1,34 +1,20 @@
 // Files of a store are lost, shortened or exchanged. The node must notice, because it may have forgotten what it has promised.
 // only in test:all
 import assert from 'node:assert/strict';
-import {
-  cpSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, type TestContext, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { one, record } from '../../src/conformance/log-store-world.js';
 import { StoreUnusable } from '../../src/engine/errors.js';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { scratchDirectory } from '../scratch.js';
 import { framesOf } from './segment-files.js';
 
 const segmentBytes = 256 * 1024;
 
-function newDirectory(t: TestContext): string {
-  const root = mkdtempSync(join(tmpdir(), 'paxmesh-lost-'));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
-  return join(root, 'a');
-}
+const newDirectory = (): string => join(scratchDirectory(), 'a');
 
 async function opened(directory: string): Promise<SegmentStore> {
   const store = new SegmentStore(new FileDisk(directory), { segmentBytes });
@@ -41,8 +27,8 @@ async function write(store: SegmentStore, from: number, count: number): Promise<
 }
 
 /** A store that was used three times, with 30 records. */
-async function usedStore(t: TestContext): Promise<string> {
-  const directory = newDirectory(t);
+async function usedStore(): Promise<string> {
+  const directory = newDirectory();
   for (let opening = 0; opening < 3; opening++) {
     const store = await opened(directory);
     await write(store, 10 * opening, 10);
@@ -101,8 +87,8 @@ const losses: Readonly<Record<string, (directory: string) => Promise<void> | voi
 
 describe('a store that has lost the end of its log does not vote', () => {
   for (const [what, lose] of Object.entries(losses)) {
-    test(`the newest segment ${what}`, async (t) => {
-      const directory = await usedStore(t);
+    test(`the newest segment ${what}`, async () => {
+      const directory = await usedStore();
       assert.equal(await mayVote(directory), true);
       await lose(directory);
       assert.equal(await mayVote(directory), false);
@@ -110,8 +96,8 @@ describe('a store that has lost the end of its log does not vote', () => {
     });
   }
 
-  test('nor when the segment that records the loss is deleted, too', async (t) => {
-    const directory = await usedStore(t);
+  test('nor when the segment that records the loss is deleted, too', async () => {
+    const directory = await usedStore();
     rmSync(newest(directory));
     const store = await opened(directory);
     // What a killed process leaves.
@@ -121,8 +107,8 @@ describe('a store that has lost the end of its log does not vote', () => {
     assert.equal(await mayVote(`${directory}-killed`), false);
   });
 
-  test('without any segment it is refused, and not taken for a new one', async (t) => {
-    const directory = await usedStore(t);
+  test('without any segment it is refused, and not taken for a new one', async () => {
+    const directory = await usedStore();
     for (const file of segments(directory)) rmSync(file);
     await assert.rejects(
       opened(directory),
@@ -132,8 +118,8 @@ describe('a store that has lost the end of its log does not vote', () => {
 });
 
 describe('files that are deleted under a running node', () => {
-  test('the next commit fails, and the store does not vote when it is opened again', async (t) => {
-    const directory = newDirectory(t);
+  test('the next commit fails, and the store does not vote when it is opened again', async () => {
+    const directory = newDirectory();
     const store = await opened(directory);
     await write(store, 0, 5);
     rmSync(newest(directory));
@@ -143,8 +129,8 @@ describe('files that are deleted under a running node', () => {
     await store.close();
   });
 
-  test('a directory that was moved away can be brought back', async (t) => {
-    const directory = newDirectory(t);
+  test('a directory that was moved away can be brought back', async () => {
+    const directory = newDirectory();
     const store = await opened(directory);
     await write(store, 0, 5);
     renameSync(directory, `${directory}-moved`);
@@ -158,8 +144,8 @@ describe('files that are deleted under a running node', () => {
     await store.close();
   });
 
-  test('a second process is refused although the file lock is gone, and the first one makes it again', async (t) => {
-    const directory = newDirectory(t);
+  test('a second process is refused although the file lock is gone, and the first one makes it again', async () => {
+    const directory = newDirectory();
     const store = await opened(directory);
     rmSync(join(directory, 'lock'));
     await assert.rejects(opened(directory), /in use by another process/);

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import fs, { chownSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import fs, { chownSync, mkdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
+import { scratchDirectory } from '../scratch.js';
 
 test('a new file survives a loss of power, although a killed process has made its directories', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'paxmesh-disk-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = scratchDirectory();
   mkdirSync(join(directory, 'checkpoints/group'), { recursive: true });
   const sync = t.mock.method(fs, 'fsync');
   const file = await new FileDisk(directory).open('checkpoints/group/block', 'write');
@@ -15,9 +14,8 @@ test('a new file survives a loss of power, although a killed process has made it
   assert.equal(sync.mock.callCount(), 3, 'the directory of the file and the two above it are synced');
 });
 
-test('files that root makes belong to the owner of the directory', { skip: process.geteuid?.() !== 0 }, async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'paxmesh-disk-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+test('files that root makes belong to the owner of the directory', { skip: process.geteuid?.() !== 0 }, async () => {
+  const directory = scratchDirectory();
   chownSync(directory, 1234, 1235);
   const file = await new FileDisk(directory).open('segment', 'write');
   await file.close();

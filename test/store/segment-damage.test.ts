@@ -1,16 +1,16 @@
 // Damages the files of the segment store. The store must refuse to open or report the damage, unless the data is no longer needed.
 // only in test:all
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { digestOf, Model, Workload } from '../../src/conformance/commit-run.js';
 import { ballot, one, record } from '../../src/conformance/log-store-world.js';
 import { StoreUnusable } from '../../src/engine/errors.js';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { scratchDirectory } from '../scratch.js';
 import { LossyDisk } from '../world/lossy-disk.js';
 import { storeOn } from './crash.js';
 import { change, framesOf } from './segment-files.js';
@@ -107,14 +107,12 @@ describe('flipped bytes in segment files', () => {
 });
 
 describe('a frame that is lost as a whole', () => {
-  const root = mkdtemp(join(tmpdir(), 'paxmesh-damage-'));
+  const root = scratchDirectory();
   const segmentBytes = 256 * 1024;
   let directories = 0;
 
-  after(async () => rm(await root, { recursive: true, force: true }));
-
   async function newStore(): Promise<{ directory: string; store: SegmentStore }> {
-    const directory = join(await root, `${directories++}`);
+    const directory = join(root, `${directories++}`);
     const store = new SegmentStore(new FileDisk(directory), { segmentBytes });
     await store.open();
     return { directory, store };

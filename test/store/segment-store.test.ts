@@ -1,11 +1,9 @@
 // Tests killed processes, unusable directories and the use of disk space. memory-disk.test.ts runs the suite of the port.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync } from 'node:fs';
-import { rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { ballot, one, record } from '../../src/conformance/log-store-world.js';
 import { StoreUnusable } from '../../src/engine/errors.js';
@@ -14,15 +12,14 @@ import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { MemoryDisk, type MemoryFiles } from '../../src/store/segments/memory-disk.js';
 import { segmentFile } from '../../src/store/segments/segment.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { scratchDirectory } from '../scratch.js';
 import { acknowledgedBeforeKill } from './committing-child.js';
 import { framesOf } from './segment-files.js';
 
 // Tests that are declared after an await would belong to no file.
-const root = mkdtempSync(join(tmpdir(), 'paxmesh-segments-'));
+const root = scratchDirectory();
 let directories = 0;
 const newDirectory = (): string => join(root, `store-${directories++}`);
-
-after(() => rm(root, { recursive: true, force: true }));
 
 describe('segments: processes and directories', () => {
   const refused = (directory: string, why: RegExp) => (error: unknown) => {

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { waitsIn } from '../../../src/features/jobs/queue-waits.js';
-import { eventually } from '../../cluster/node-process.js';
 import { buildStateEdge, type StateEdge, type StateGroup } from '../../routes/state-edge.js';
+import { until } from '../../until.js';
 import { endJob, type TakenJob, takeJob, takenIn } from '../../worker-commands.js';
 
 describe('jobs over HTTP', () => {
@@ -79,7 +79,7 @@ describe('jobs over HTTP', () => {
       if (readyAt === 0) taken.push(take()?.data);
     });
     for (const data of [1, 2, 3]) await add(data);
-    await eventually('three workers are woken', () => taken.length >= 3);
+    await until('three workers are woken', () => taken.length >= 3);
     gone.abort();
     await Promise.all(workers);
     assert.deepEqual(taken, ['1', '2', '3']);

@@ -2,15 +2,13 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { createPaxmeshBackend } from '@paxmesh/bullmq';
 import { withBackend } from 'bullmq';
 import Fastify from 'fastify';
 import { cluster, paxmesh } from '../../../../src/index.js';
+import { scratchDirectory } from '../../../scratch.js';
 
 const { Queue, Worker } = withBackend(createPaxmeshBackend);
 const PROGRAM = `
@@ -90,7 +88,7 @@ test('queues and workers with the connection `cluster` use each node of the proc
 });
 
 test('an app closes even if a job never ends, and the next one does the job', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'paxmesh-closed-'));
+  const folder = scratchDirectory();
   const stalled: string[] = [];
   for (const round of ['first', 'second']) {
     const app = await appWithNode(`embedded:${folder}`);
@@ -105,5 +103,4 @@ test('an app closes even if a job never ends, and the next one does the job', as
     await worker.close(true);
   }
   assert.deepEqual(stalled, []);
-  await rm(folder, { recursive: true });
 });

@@ -8,8 +8,9 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { paxmesh } from 'paxmesh';
 import { connect } from '../../../../bullmq/src/connection.js';
 import { Random } from '../../../../src/core/random.js';
-import { eventually, pause } from '../../../cluster/node-process.js';
+import { pause } from '../../../cluster/node-process.js';
 import { ALONE } from '../../../embed/hosts.js';
+import { until } from '../../../until.js';
 
 const { Queue, Worker } = withBackend(createPaxmeshBackend);
 
@@ -28,7 +29,7 @@ after(() => app.close());
 /** Waits until a worker of this queue waits for a job, so that it gets the next one with the commit that adds it. */
 function untilIdle(name: string, by = connection): Promise<void> {
   const { idle } = connect(by);
-  return eventually('a worker is idle', () => [...idle].some(({ qualifiedName }) => qualifiedName === `bull:${name}`));
+  return until('a worker is idle', () => [...idle].some(({ qualifiedName }) => qualifiedName === `bull:${name}`));
 }
 
 test('a job takes two commits: one adds it and gives it to a worker, one ends it', async () => {
@@ -36,7 +37,7 @@ test('a job takes two commits: one adds it and gives it to a worker, one ends it
   let done = 0;
   const worker = new Worker('few-commits', async () => void done++, { connection });
   const finish = async (count: number) => {
-    await eventually('the job is done', () => done === count);
+    await until('the job is done', () => done === count);
     await untilIdle('few-commits');
   };
   await queue.add('first', {});
@@ -72,7 +73,7 @@ test('other processes can use the token of such a job', async () => {
       await untilIdle('tokens');
     }
     await queue.add('mail', {});
-    await eventually('the job is done', () => extended.length === count);
+    await until('the job is done', () => extended.length === count);
   }
   assert.deepEqual(extended, [1, 1, 1, 1, 1]);
   await Promise.all([worker.close(), queue.close(), elsewhere.close()]);
@@ -94,13 +95,15 @@ test('a job is done soon even if no worker was told about it', async () => {
   const stalled: string[] = [];
   worker.on('stalled', (id) => stalled.push(id));
   worker.on('error', () => undefined);
-  await queue.add('first', {});
-  await eventually('the first job is done', () => done.length === 1);
+  const patient = new Queue('lost', { connection });
+  await patient.add('first', {});
+  await patient.close();
+  await until('the first job is done', () => done.length === 1);
   await untilIdle('lost', client);
   isCut = true;
   await assert.rejects(queue.add('second', {}), { outcome: 'unknown' });
   isCut = false;
-  await eventually('the second job is done', () => done.length === 2);
+  await until('the second job is done', () => done.length === 2);
   assert.deepEqual([done, stalled], [['first', 'second'], []]);
   await Promise.all([worker.close(), queue.close()]);
   await client.close();
@@ -138,7 +141,7 @@ test('each job is done once while workers pause, close and begin', async () => {
   }
   isOver = true;
   await disturbed;
-  await eventually('all jobs are done', async () => (await queue.getCompletedCount()) === 300);
+  await until('all jobs are done', async () => (await queue.getCompletedCount()) === 300);
   assert.equal(times.size, 300);
   assert.deepEqual(
     [...times].filter(([, count]) => count !== 1),
@@ -157,6 +160,6 @@ test('a paused queue gives nothing to an idle worker', async () => {
   await queue.add('two', {});
   assert.deepEqual([await queue.getActiveCount(), done], [0, []]);
   await queue.resume();
-  await eventually('both jobs are done', () => done.length === 2);
+  await until('both jobs are done', () => done.length === 2);
   await Promise.all([worker.close(), queue.close()]);
 });

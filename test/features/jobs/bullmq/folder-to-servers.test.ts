@@ -2,8 +2,7 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -12,18 +11,18 @@ import { withBackend } from 'bullmq';
 import { watched } from '../../../children.js';
 import { CLI, cleanEnvironment, eventually, pause } from '../../../cluster/node-process.js';
 import { freePorts } from '../../../free-port.js';
+import { scratchDirectory } from '../../../scratch.js';
 
 const { Queue, Worker } = withBackend(createPaxmeshBackend);
 const servers: ChildProcess[] = [];
 let directory = '';
 let first = 0;
 before(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'paxmesh-servers-'));
+  directory = scratchDirectory();
   first = await freePorts(3);
 });
 after(async () => {
   for (const server of servers) server.kill('SIGKILL');
-  await rm(directory, { recursive: true, force: true, maxRetries: 5 });
 });
 
 const url = (server: number): string => `http://127.0.0.1:${first + server - 1}`;

@@ -2,21 +2,17 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { createPaxmeshBackend } from '@paxmesh/bullmq';
 import { withBackend } from 'bullmq';
 import { watched } from '../../../children.js';
+import { scratchDirectory } from '../../../scratch.js';
 
 const { Queue, Worker, QueueEvents } = withBackend(createPaxmeshBackend);
 
-let directory = '';
-before(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'paxmesh-folder-'));
-});
-after(() => rm(directory, { recursive: true, force: true }));
+const directory = scratchDirectory();
 
 /** Runs a program that begins as every app does, in a process of its own, and returns what it has printed. */
 async function run(program: string): Promise<string> {
