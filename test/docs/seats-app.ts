@@ -22,19 +22,18 @@ export async function runSeatsApp(directory: string): Promise<void> {
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, 'server.js'), here(readFileSync(join(ROOT, 'examples/server.js'), 'utf8')));
   const servers: ChildProcess[] = [];
-  let printed = '';
+  const printed = new Map<ChildProcess, string>();
+  const tickets = (by: readonly ChildProcess[]) =>
+    by.flatMap((server) => printed.get(server)?.match(/\w+ for \w+$/gm) ?? []);
 
   const start = async (node: string, port: string): Promise<void> => {
     const stdio = ['ignore', 'pipe', 'inherit'] as const;
     const options = { cwd: directory, env: cleanEnvironment(), stdio: [...stdio] };
     const server = watched(spawn(process.execPath, ['server.js', node, port], options));
     servers.push(server);
-    let own = '';
-    server.stdout?.setEncoding('utf8').on('data', (text) => {
-      own += text;
-      printed += text;
-    });
-    await eventually(`server ${node} is up`, () => own.includes(`${node}: http://localhost:${port}\n`));
+    const own = () => printed.get(server) ?? '';
+    server.stdout?.setEncoding('utf8').on('data', (text) => printed.set(server, own() + text));
+    await eventually(`server ${node} is up`, () => own().includes(`${node}: http://localhost:${port}\n`));
   };
   const kill = async (server: ChildProcess | undefined): Promise<void> => {
     assert.ok(server !== undefined);
@@ -53,8 +52,11 @@ export async function runSeatsApp(directory: string): Promise<void> {
         assert.match(stdout.trim(), outputPattern({ command, ...example }), command);
       }
     }
-    await eventually('both tickets are sent', () => / A1 for ada\n/.test(printed) && / A2 for bob\n/.test(printed));
-    assert.equal(printed.match(/ for /g)?.length, 2, printed);
+    await eventually('both tickets are sent', () => new Set(tickets(servers)).size >= 2);
+    assert.deepEqual(new Set(tickets(servers)), new Set(['A1 for ada', 'A2 for bob']));
+    // A server can be killed after it sent a ticket and before it reported that, and then the ticket is sent again.
+    const bySurvivors = tickets(servers.filter(({ killed }) => !killed));
+    assert.deepEqual(bySurvivors, [...new Set(bySurvivors)]);
   } finally {
     await Promise.all(servers.map(kill));
   }

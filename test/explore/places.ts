@@ -105,7 +105,7 @@ function* stepsFrom(state: State, setting: PlacesSetting): Generator<Step> {
     if (node.is === 'gone') continue;
     const { id } = node;
     if (node.is !== 'up') {
-      yield [`${id} starts again`, changed(state, { ...node, is: 'up' })];
+      yield [`${id} starts again`, changed(state, edited(node, { is: 'up' }))];
       continue;
     }
     yield* departures(state, setting, node);
@@ -115,7 +115,7 @@ function* stepsFrom(state: State, setting: PlacesSetting): Generator<Step> {
       const forgets = node.hasVoted && teacher.open === node.open + 1;
       yield [
         `${id} learns what ${teacher.id} knows`,
-        changed(state, { ...node, open: teacher.open, forgets, hasVoted: false }),
+        changed(state, edited(node, { open: teacher.open, forgets, hasVoted: false })),
       ];
     } else if (node.open < open) yield* finished(state, node);
     else if (open - baseOf(state) < setting.instances) {
@@ -142,23 +142,23 @@ function* departures(state: State, setting: PlacesSetting, node: Node): Generato
   const { id } = node;
   if (state.crashes < setting.crashes) {
     for (const is of ['down', 'stuck'] as const) {
-      const after = { ...changed(state, { ...restarted(node), is }), crashes: state.crashes + 1 };
+      const after = edited(changed(state, edited(restarted(node), { is })), { crashes: state.crashes + 1 });
       if (hasMajority(after)) yield [is === 'down' ? `${id} crashes` : `the disk of ${id} fails`, after];
     }
   }
   if (state.nodes.reduce((sum, { losses }) => sum + losses, 0) < setting.losses) {
-    const emptied = { ...node, losses: node.losses + 1, open: EMPTY, hasVoted: false, forgets: false };
+    const emptied = edited(node, { losses: node.losses + 1, open: EMPTY, hasVoted: false, forgets: false });
     const after = changed(state, emptied);
     if (hasMajority(after)) yield [`${id} restarts with an empty disk`, after];
   }
   if (node.leaves === 'no' && state.departures < setting.departures) {
     yield [
       `${id} is told to stop`,
-      { ...changed(state, { ...node, leaves: 'told' }), departures: state.departures + 1 },
+      edited(changed(state, edited(node, { leaves: 'told' })), { departures: state.departures + 1 }),
     ];
   }
   if (node.leaves !== 'no' && (node.leaves === 'told' ? hasLeft : isDemoted)(state, node)) {
-    yield [`${id} is gone for good`, changed(state, { ...node, is: 'gone' })];
+    yield [`${id} is gone for good`, changed(state, edited(node, { is: 'gone' }))];
   }
 }
 
@@ -188,8 +188,8 @@ function* demotions(state: State, setting: PlacesSetting, by: Node): Generator<S
     const change = { op: 'update', ...basis, id, url: null, role: 'observer' } as const;
     if (!keepsQuorum(current, change, sightOf(state))) continue;
     for (const [what, after] of changing(state, by, change)) {
-      const nodes = after.nodes.map((node): Node => (node.id === id ? { ...node, leaves: 'removed' } : node));
-      yield [what, { ...after, nodes, departures: state.departures + 1 }];
+      const nodes = after.nodes.map((node): Node => (node.id === id ? edited(node, { leaves: 'removed' }) : node));
+      yield [what, edited(after, { nodes, departures: state.departures + 1 })];
     }
   }
 }
@@ -204,12 +204,12 @@ function* changing(state: State, by: Node, change: MembershipChange): Generator<
 function* decided(state: State, by: Node, what: string, next: Membership): Generator<Step> {
   for (const voters of majorities(state, by)) {
     const nodes = state.nodes.map((node): Node => {
-      if (node === by) return { ...node, open: by.open + 1, forgets: true, hasVoted: false };
-      return voters.includes(node) ? { ...node, hasVoted: true, forgets: false } : node;
+      if (node === by) return edited(node, { open: by.open + 1, forgets: true, hasVoted: false });
+      return voters.includes(node) ? edited(node, { hasVoted: true, forgets: false }) : node;
     });
     yield [
       `${by.id} decides ${what}, with ${namesOf(voters)}`,
-      { ...state, deciding: [...state.deciding, next], nodes },
+      edited(state, { deciding: [...state.deciding, next], nodes }),
     ];
   }
 }
@@ -220,10 +220,10 @@ function* finished(state: State, by: Node): Generator<Step> {
     const what = `${by.id} finishes instance ${by.open}, with ${namesOf(voters)}`;
     if (!voters.some(({ hasVoted }) => hasVoted)) throw new Hole(`${what}; what was decided there is lost`);
     const nodes = state.nodes.map((node): Node => {
-      if (node === by) return { ...node, open: by.open + 1, forgets: true, hasVoted: false };
-      return voters.includes(node) ? { ...node, hasVoted: true, forgets: false } : node;
+      if (node === by) return edited(node, { open: by.open + 1, forgets: true, hasVoted: false });
+      return voters.includes(node) ? edited(node, { hasVoted: true, forgets: false }) : node;
     });
-    yield [what, { ...state, nodes }];
+    yield [what, edited(state, { nodes })];
   }
 }
 
@@ -299,11 +299,16 @@ function storeOf({ id, losses }: Node): string {
 
 /** A disk that only has the vote for the last instance does not know that it is decided. */
 function restarted(node: Node): Node {
-  return node.forgets ? { ...node, open: node.open - 1, hasVoted: true, forgets: false } : node;
+  return node.forgets ? edited(node, { open: node.open - 1, hasVoted: true, forgets: false }) : node;
+}
+
+/** Returns a copy with these changes. In Node.js 20, `{ ...value, member }` is slow: see scripts/bundle.mjs. */
+function edited<Value extends object>(value: Value, changes: Partial<Value>): Value {
+  return Object.assign({}, value, changes);
 }
 
 function changed(state: State, node: Node): State {
-  return { ...state, nodes: state.nodes.map((each) => (each.id === node.id ? node : each)) };
+  return edited(state, { nodes: state.nodes.map((each) => (each.id === node.id ? node : each)) });
 }
 
 /** Two states are the same if they only differ in what all nodes know. */

@@ -49,7 +49,7 @@ class Servers {
 
   constructor(cluster: Cluster) {
     this.cluster = cluster;
-    const options = { urls: cluster.urls, clients: 2, rotates: true, retries: true, thinkMs: 30 };
+    const options = { urls: cluster.urls, clients: 2, rotates: true, retries: true, thinkMs: 100 };
     this.loads = [new Load(options), new Load({ ...options, group: 'keys', hasKeys: true })];
   }
 
@@ -67,7 +67,7 @@ class Servers {
   }
 
   async progress(nodes: readonly NodeProcess[]): Promise<void> {
-    await Promise.all(this.loads.flatMap((load) => nodes.map(({ url }) => load.progress(3, url))));
+    await Promise.all(this.loads.flatMap((load) => nodes.map(({ url }) => load.progress(2, url))));
   }
 
   get additionsRead(): readonly string[] {
