@@ -63,7 +63,8 @@ export class SocketSession {
     const backlogBytes = this.#socket.bufferedAmount;
     if (backlogBytes < this.#backlogBytes) this.#alive();
     this.#backlogBytes = backlogBytes;
-    this.#silentBeats += 1;
+    // Pongs cannot arrive while this node isn't reading.
+    if (!this.#socket.isPaused) this.#silentBeats += 1;
     if (this.#silentBeats > SILENT_BEATS_MAX) this.close(CLOSE.deadPeer, 'dead peer');
     else if (this.#socket.readyState === this.#socket.OPEN) this.#socket.ping();
   }

@@ -156,7 +156,11 @@ test('a node does other work while a client starts a thousand streams', async ()
   let most = 0;
   for (let before = 0; before < 1000; ) {
     await nextTurn();
-    wasPaused ||= server?.isPaused === true;
+    if (server?.isPaused && !wasPaused) {
+      wasPaused = true;
+      for (let beat = 0; beat < 3; beat++) edge.app.feed.beat();
+      assert.equal(server.readyState, WebSocket.OPEN, 'the node does not expect pongs while it does not read');
+    }
     const now = edge.main.openFollowers;
     most = Math.max(most, now - before);
     before = now;
