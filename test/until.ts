@@ -1,4 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
+// Turns SIGTERM into an exit.
+import './children.js';
 
 const POLL_MS_MAX = 25;
 
