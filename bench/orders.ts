@@ -6,11 +6,12 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { createPaxmeshBackend } from '@paxmesh/bullmq';
+import { createPaxmeshBackend } from '@paxmesh/jobs';
+import { job, shared, update } from '@paxmesh/objects';
 import { Queue, setDefaultBackendFactory, Worker } from 'bullmq';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { Redis } from 'ioredis';
-import { job, paxmesh, shared, update } from 'paxmesh';
+import { paxmesh } from 'paxmesh';
 import { print } from '../scripts/program.js';
 import { cpuMs, freePorts, Processes, startRedis } from './process.js';
 

@@ -1,6 +1,7 @@
 import { createServer } from 'node:http';
+import { job, live, shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, job, live, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 
 const [node, port] = process.argv.slice(2); // a 3001
 const seats = shared('seats', {}); // the same object on all servers

@@ -1,4 +1,4 @@
-import { createPaxmeshBackend } from '@paxmesh/bullmq';
+import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { type Job, withBackend } from 'bullmq';
 
 const { Worker } = withBackend(createPaxmeshBackend);

@@ -1,4 +1,4 @@
-import { createPaxmeshBackend } from '@paxmesh/bullmq';
+import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 
 const { Queue, Worker } = withBackend(createPaxmeshBackend);

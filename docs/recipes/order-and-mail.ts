@@ -1,5 +1,5 @@
-import { createPaxmeshBackend } from '@paxmesh/bullmq';
 import { Paxmesh } from '@paxmesh/client';
+import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 
 const { Worker } = withBackend(createPaxmeshBackend);

@@ -1,5 +1,5 @@
 // Works on the old queue in Redis until it's empty, while the app already adds jobs to the new one.
-import { createPaxmeshBackend } from '@paxmesh/bullmq';
+import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { type Job, Queue, Worker, withBackend } from 'bullmq';
 
 const redis = { connection: { host: '127.0.0.1', port: 6379 } };

@@ -6,7 +6,7 @@
 //
 // If this program dies in the middle, another copy delivers again within a minute, with the same idempotency-key, so that customers can
 // ignore the duplicate.
-import { createPaxmeshBackend } from '@paxmesh/bullmq';
+import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { type Job, withBackend } from 'bullmq';
 
 const { Worker } = withBackend(createPaxmeshBackend);

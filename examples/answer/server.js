@@ -1,8 +1,9 @@
 // Writes answers as an AI does. Kill the server that writes, and another one continues in the middle of the sentence.
 import { createServer } from 'node:http';
 import { fileURLToPath } from 'node:url';
+import { job, live, shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, job, live, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 import { restOf } from './model.js';
 
 const [node, port, members] = process.argv.slice(2);

@@ -1,7 +1,8 @@
 // An auction that ends at its time, even if the server where it began is gone.
 import { createServer } from 'node:http';
+import { job, live, shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, job, live, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 
 const items = shared('items', {}); // title: { price, bidder, isOver }
 

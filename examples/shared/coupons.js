@@ -1,8 +1,9 @@
 // The first hundred customers get a coupon by email, each only one.
 import { randomBytes } from 'node:crypto';
 import { createServer } from 'node:http';
+import { job, shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, job, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 
 const coupons = shared('coupons', {}); // email: code
 

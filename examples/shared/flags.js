@@ -1,7 +1,8 @@
 // Feature flags that change on all servers at once.
 import { createServer } from 'node:http';
+import { changes, live, shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, changes, live, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 
 const flags = shared('flags', { newCheckout: false, darkMode: false });
 

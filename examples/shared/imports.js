@@ -1,8 +1,9 @@
 // Looks up thousands of addresses. All servers share the work, and a page shows how far it is.
 import { randomUUID } from 'node:crypto';
 import { createServer } from 'node:http';
+import { job, live, shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, job, live, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 
 const imports = shared('imports', {}); // id: { total, points }
 

@@ -1,7 +1,8 @@
 // Each API key can send a hundred requests a minute, to all servers together.
 import { createServer } from 'node:http';
+import { shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 
 const keys = shared('keys', {}); // key: { minute, count }
 

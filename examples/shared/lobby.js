@@ -1,7 +1,8 @@
 // Four players make a game. Players whose page has not called for 30 seconds leave the lobby.
 import { createServer } from 'node:http';
+import { job, live, shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, job, live, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 
 const players = shared('players', {}); // name: when the page called
 

@@ -1,7 +1,8 @@
 // Visitors vote for a drink, and can change their minds. Pages see the counts, but not who voted for what.
 import { createServer } from 'node:http';
+import { live, shared, update } from '@paxmesh/objects';
 import express from 'express';
-import { attach, live, shared, update } from 'paxmesh';
+import { attach } from 'paxmesh';
 
 const drinks = ['tea', 'coffee', 'water'];
 const votes = shared('votes', {}); // visitor: drink

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { newHistory } from '../../client/src/errors.js';
-import { framesIn } from '../../client/src/event-stream.js';
-import { Retries } from '../../client/src/retries.js';
+import { newHistory } from '../../packages/client/src/errors.js';
+import { framesIn } from '../../packages/client/src/event-stream.js';
+import { Retries } from '../../packages/client/src/retries.js';
 import { type Client, inOptions } from './client.js';
 import { CommandFailed } from './command.js';
 

@@ -1,4 +1,4 @@
-import type { Request } from '../../client/src/nodes.js';
+import type { Request } from '../../packages/client/src/nodes.js';
 import type { MasterView } from '../engine/views.js';
 import { CLIENT_OPTIONS, parseCall, TIMEOUT_OPTION, timeoutQuery } from './client.js';
 import { type Actions, type Command, chooseAction, print, usageOf, wholeNumber } from './command.js';

@@ -1,4 +1,4 @@
-import { once as runOnce } from '../../client/src/once.js';
+import { once as runOnce } from '../../packages/client/src/once.js';
 import { ADDRESS_OPTIONS } from './client.js';
 import type { Command } from './command.js';
 import { parseWithCommand, refuse, runCommand } from './run-command.js';

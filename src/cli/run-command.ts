@@ -4,10 +4,10 @@ import { type ChildProcess, type StdioOptions, spawn, spawnSync } from 'node:chi
 import { constants } from 'node:os';
 import type { Writable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import { connect } from '../../client/src/connect.js';
-import type { Requests } from '../../client/src/connection.js';
-import { PaxmeshError } from '../../client/src/errors.js';
-import type { Lock } from '../../client/src/lock.js';
+import { connect } from '../../packages/client/src/connect.js';
+import type { Requests } from '../../packages/client/src/connection.js';
+import { PaxmeshError } from '../../packages/client/src/errors.js';
+import type { Lock } from '../../packages/client/src/lock.js';
 import type { OptionValues } from '../node/config/arguments.js';
 import { urlsIn } from './client.js';
 import { CommandFailed, type Options, parse, UsageError } from './command.js';

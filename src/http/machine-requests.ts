@@ -2,8 +2,8 @@
 // POST proposals.
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../engine/errors.js';
-import type { ProposeOptions } from '../engine/proposals/proposals.js';
-import type { ReadOptions } from '../engine/reads/machine-queries.js';
+import type { ProposeOptions } from '../engine/group/proposals/proposals.js';
+import type { ReadOptions } from '../engine/group/reads/machine-queries.js';
 import type { Committed } from '../engine/views.js';
 import type { Draft } from '../state/state-machine.js';
 import { commandIn, proposeOptions } from './schemas/proposal.js';

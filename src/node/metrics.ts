@@ -1,6 +1,6 @@
 // Metrics of the parts that no route uses: where the time of a commit goes, and the traffic between the nodes.
 import type { FastifyInstance } from 'fastify';
-import type { PaxosNode } from '../engine/node.js';
+import type { PaxosNode } from '../engine/node/node.js';
 import type { Traffic } from '../net/link.js';
 import type { Mesh } from '../net/mesh.js';
 import type { EventLoopDelay } from './event-loop-delay.js';

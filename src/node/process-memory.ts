@@ -4,7 +4,7 @@ import { totalmem } from 'node:os';
 import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import type { Memory } from '../engine/base/memory-budget.js';
+import type { Memory } from '../engine/loop/memory-budget.js';
 
 const MEGABYTE = 1024 * 1024;
 /** Part of the limit of the heap. It holds only what is new. */

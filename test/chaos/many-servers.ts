@@ -1,6 +1,6 @@
 // Runs many groups on many servers while these are killed, join and leave: `npm run chaos:servers`.
 import assert from 'node:assert/strict';
-import { Paxmesh, PaxmeshError } from '../../client/src/index.js';
+import { Paxmesh, PaxmeshError } from '../../packages/client/src/index.js';
 import { parseCount, parseOptions, print } from '../../scripts/program.js';
 import { Random } from '../../src/core/random.js';
 import type { GroupStatus, InstanceView } from '../../src/engine/views.js';

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { isRunning, watched } from '../children.js';
 import { CLI, cleanEnvironment, eventually } from '../cluster/node-process.js';
 import { host } from '../embed/hosts.js';

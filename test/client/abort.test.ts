@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { either } from '../../client/src/abort.js';
+import { either } from '../../packages/client/src/abort.js';
 import { collectGarbage } from '../live-memory.js';
 import { until } from '../until.js';
 

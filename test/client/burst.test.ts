@@ -2,7 +2,7 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { type Lock, Paxmesh } from '../../client/src/index.js';
+import { type Lock, Paxmesh } from '../../packages/client/src/index.js';
 import { Cluster } from '../cluster/cluster.js';
 import { keeper } from '../cluster/keeper.js';
 

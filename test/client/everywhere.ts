@@ -1,5 +1,5 @@
 // One small program for every runtime: a watch, a lock and a job. It imports nothing but the client.
-import { Paxmesh, type PaxmeshError } from '../../client/src/index.js';
+import { Paxmesh, type PaxmeshError } from '../../packages/client/src/index.js';
 
 const failure = (call: Promise<unknown>): Promise<PaxmeshError> => call.then(Promise.reject, (error) => error);
 

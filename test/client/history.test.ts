@@ -1,6 +1,6 @@
 // A program goes on running while its cluster is replaced by a new one at the same address.
 import assert from 'node:assert/strict';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { Cluster } from '../cluster/cluster.js';
 import { keeper } from '../cluster/keeper.js';
 import { eventually } from '../cluster/node-process.js';

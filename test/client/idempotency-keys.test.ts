@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IdempotencyKeys } from '../../client/src/idempotency-keys.js';
+import { IdempotencyKeys } from '../../packages/client/src/idempotency-keys.js';
 
 test('the server keeps the key of each write that is still under way', () => {
   const keys = new IdempotencyKeys();

@@ -1,6 +1,6 @@
 // Queues of the client on a node of their own.
 import assert from 'node:assert/strict';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { host } from '../embed/hosts.js';
 import { endJob, takeJob, takenIn } from '../worker-commands.js';
 import { inWorld } from '../world/tests.js';

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { host } from '../embed/hosts.js';
 import { inWorld } from '../world/tests.js';
 

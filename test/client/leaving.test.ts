@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { createTestNode } from 'paxmesh/test';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 
 type Open = (paxmesh: Paxmesh, signal: AbortSignal) => AsyncGenerator<unknown, void>;
 

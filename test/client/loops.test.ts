@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { format } from 'node:util';
-import { type Lock, live, Paxmesh, PaxmeshError } from '../../client/src/index.js';
+import { type Lock, live, Paxmesh, PaxmeshError } from '../../packages/client/src/index.js';
 import { Client } from '../../src/cli/client.js';
 import { follow } from '../../src/cli/events.js';
 import { Cluster } from '../cluster/cluster.js';

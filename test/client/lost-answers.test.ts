@@ -2,7 +2,7 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { setTimeout } from 'node:timers/promises';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { keeper } from '../cluster/keeper.js';
 import { host } from '../embed/hosts.js';
 import { inWorld } from '../world/tests.js';

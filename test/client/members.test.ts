@@ -5,8 +5,8 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Paxmesh } from '../../client/src/index.js';
-import { clock } from '../../client/src/platform.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
+import { clock } from '../../packages/client/src/platform.js';
 
 interface Standin {
   readonly url: string;

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { exchange } from '../../client/src/exchange.js';
-import { httpFetch } from '../../client/src/http-fetch.js';
-import { Paxmesh } from '../../client/src/index.js';
-import { clock } from '../../client/src/platform.js';
+import { exchange } from '../../packages/client/src/exchange.js';
+import { httpFetch } from '../../packages/client/src/http-fetch.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
+import { clock } from '../../packages/client/src/platform.js';
 
 async function urlOf(context: TestContext, server: Server): Promise<string> {
   const sockets = new Set<Socket>();

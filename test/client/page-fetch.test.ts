@@ -10,7 +10,7 @@ import { after, test } from 'node:test';
 import { openBrowser, openTab, type Tab } from '../dashboard/browser.js';
 import { host } from '../embed/hosts.js';
 
-const CLIENT = join(import.meta.dirname, '../../client/src');
+const CLIENT = join(import.meta.dirname, '../../packages/client/src');
 const WATCHES = 20;
 const TABS = 8;
 

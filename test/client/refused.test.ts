@@ -1,7 +1,7 @@
 // A cluster that no longer serves a program: its server was removed, or its token.
 import assert from 'node:assert/strict';
-import { isPaxmeshError } from '../../client/src/errors.js';
-import { Paxmesh } from '../../client/src/index.js';
+import { isPaxmeshError } from '../../packages/client/src/errors.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { Cluster } from '../cluster/cluster.js';
 import { keeper } from '../cluster/keeper.js';
 import { eventually } from '../cluster/node-process.js';

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { Paxmesh, type PaxmeshError } from '../../client/src/index.js';
-import { clock } from '../../client/src/platform.js';
+import { Paxmesh, type PaxmeshError } from '../../packages/client/src/index.js';
+import { clock } from '../../packages/client/src/platform.js';
 import { NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
 
 const TIMEOUT_MS = 60_000;

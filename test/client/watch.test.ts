@@ -1,7 +1,7 @@
 // The client's watches and mirrors, on streams that end anywhere.
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { eventually } from '../cluster/node-process.js';
 
 let stop = new AbortController();

@@ -5,7 +5,7 @@ import { request } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import type { ClusterNode, GroupStatus } from '../../src/engine/views.js';
 import { checkArchive } from '../../src/state/snapshot/archive.js';
 import { inWorld } from '../world/tests.js';

@@ -1,7 +1,7 @@
 // Clients that fill the memory of a cluster as fast as they can, and what must be true afterwards.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import type { ClusterNode } from '../../src/engine/views.js';
 import { Cluster } from './cluster.js';
 import { eventually } from './node-process.js';

@@ -9,7 +9,7 @@ import { createServer, request } from 'node:http';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { attach } from 'paxmesh';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { freePort } from '../free-port.js';
 import { RawPeer } from '../net/mesh-world.js';
 import { Cluster } from './cluster.js';

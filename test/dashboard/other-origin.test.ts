@@ -10,7 +10,7 @@ import { after, test } from 'node:test';
 import { host } from '../embed/hosts.js';
 import { openBrowser, openTab } from './browser.js';
 
-const CLIENT = join(import.meta.dirname, '../../client/src');
+const CLIENT = join(import.meta.dirname, '../../packages/client/src');
 
 test('a page that no node knows is told the setting that lets it in', async () => {
   const shop = createServer(async ({ url = '' }, answer) => {

@@ -11,9 +11,10 @@ import { freePort } from '../free-port.js';
 import { scratchDirectory } from '../scratch.js';
 import { until } from '../until.js';
 
-test('the server in docs/instead-of-redis.md works as it is', async () => {
+test('the server in packages/adapters/README.md works as it is', async () => {
   const root = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
-  const [, program = ''] = /```js\n(.*?)```/s.exec(readFileSync(join(root, 'docs/instead-of-redis.md'), 'utf8')) ?? [];
+  const [, program = ''] =
+    /```js\n(.*?)```/s.exec(readFileSync(join(root, 'packages/adapters/README.md'), 'utf8')) ?? [];
   const port = await freePort();
   const cwd = scratchDirectory();
   // Below the package, so that it finds what it imports.

@@ -17,8 +17,8 @@ test('the documents show the programs of examples as they are', () => {
   const isIn = (document: string, program: string) =>
     read(document).includes(`\n${read(`examples/${program}`)}\`\`\`\n`);
   assert.ok(isIn('README.md', 'fastify.js'));
-  assert.ok(isIn('docs/shared-objects.md', 'server.js'));
-  assert.ok(isIn('docs/shared-objects.md', 'public/index.html'));
+  assert.ok(isIn('packages/objects/README.md', 'server.js'));
+  assert.ok(isIn('packages/objects/README.md', 'public/index.html'));
 });
 
 test('the Fastify server of README.md commits what it is sent', async () => {

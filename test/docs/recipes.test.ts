@@ -12,9 +12,9 @@ import { json } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { createPaxmeshBackend } from '@paxmesh/bullmq';
+import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { watched } from '../children.js';
 import { Cluster } from '../cluster/cluster.js';
 import { cleanEnvironment, eventually } from '../cluster/node-process.js';
@@ -24,7 +24,7 @@ const { Queue } = withBackend(createPaxmeshBackend);
 const RECIPES = join(ROOT, 'docs/recipes');
 
 test('the pages show every program as it is, or link to it', () => {
-  const pages = ['examples/README.md', 'docs/jobs.md', 'docs/other-languages.md'];
+  const pages = ['examples/README.md', 'packages/jobs/docs/jobs.md', 'docs/other-languages.md'];
   const text = pages.map((page) => readFileSync(join(ROOT, page), 'utf8')).join('\n');
   const programs = readdirSync(RECIPES).filter((file) => /\.(?:[jt]s|py)$/.test(file));
   assert.ok(programs.length > 10);

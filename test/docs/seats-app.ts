@@ -1,4 +1,4 @@
-// Runs examples/server.js as docs/shared-objects.md says: on three servers, one of which is killed.
+// Runs examples/server.js as packages/objects/README.md says: on three servers, one of which is killed.
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,7 +15,7 @@ const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
 
 /** `directory` is a place from which the program finds the packages that it imports. */
 export async function runSeatsApp(directory: string): Promise<void> {
-  const examples = examplesOf(readFileSync(join(ROOT, 'docs/shared-objects.md'), 'utf8'), 'servers');
+  const examples = examplesOf(readFileSync(join(ROOT, 'packages/objects/README.md'), 'utf8'), 'servers');
   assert.ok(examples.length > 1);
   const first = await freePorts(3);
   const here = (text: string) => text.replaceAll(/\b300([123])\b/g, (_, place) => String(first + Number(place) - 1));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { cluster } from 'paxmesh';
 import { createTestNode } from 'paxmesh/test';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { host } from './hosts.js';
 
 const { kv } = cluster;

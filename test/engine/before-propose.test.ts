@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Random } from '../../src/core/random.js';
 import type { PaxmeshError } from '../../src/engine/errors.js';
-import type { NewCommand } from '../../src/engine/proposals/proposals.js';
+import type { NewCommand } from '../../src/engine/group/proposals/proposals.js';
 import type { Draft, Rejected, StateMachine } from '../../src/state/state-machine.js';
 import { threadMs } from '../../src/state/thread-time.js';
 import { Cluster } from '../sim/cluster.js';

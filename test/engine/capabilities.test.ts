@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Membership } from '../../src/core/membership.js';
-import { MemberCapabilities } from '../../src/engine/base/capabilities.js';
-import { PeerTracker } from '../../src/engine/base/peer-tracker.js';
+import { MemberCapabilities } from '../../src/engine/group/peers/capabilities.js';
+import { PeerTracker } from '../../src/engine/group/peers/peer-tracker.js';
 import type { Transport } from '../../src/engine/ports.js';
 
 function of(ownLimit: number, voters: readonly string[]): { capabilities: MemberCapabilities; tracker: PeerTracker } {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { PeerTracker } from '../../src/engine/base/peer-tracker.js';
+import type { PeerTracker } from '../../src/engine/group/peers/peer-tracker.js';
 import { ReplicaHarness } from '../core/replica-harness.js';
 import { votersNamed } from '../core/samples.js';
 import { TestGroup } from './test-group.js';

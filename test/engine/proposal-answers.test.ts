@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { PaxmeshError } from '../../src/engine/errors.js';
-import { committedOf, proposalStateOf } from '../../src/engine/proposals/answers.js';
-import type { CommandResult } from '../../src/engine/proposals/proposal.js';
+import { committedOf, proposalStateOf } from '../../src/engine/group/proposals/answers.js';
+import type { CommandResult } from '../../src/engine/group/proposals/proposal.js';
 import type { CommandOutcome } from '../../src/state/outcome.js';
 
 const done: CommandOutcome = { applied: true, result: null };

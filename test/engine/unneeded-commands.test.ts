@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
-import type { NewCommand } from '../../src/engine/proposals/proposals.js';
+import type { NewCommand } from '../../src/engine/group/proposals/proposals.js';
 import { Cluster } from '../sim/cluster.js';
 import { takeJob, takenIn } from '../worker-commands.js';
 

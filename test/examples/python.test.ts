@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { watched } from '../children.js';
 import { cleanEnvironment, eventually } from '../cluster/node-process.js';
 import { host } from '../embed/hosts.js';

@@ -5,8 +5,8 @@ import { type Effects, noEffects } from '../../src/core/effects.js';
 import type { NodeId } from '../../src/core/ids.js';
 import type { Membership } from '../../src/core/membership.js';
 import { type Input, Replica, type ReplicaHost } from '../../src/core/replica.js';
+import { startingPoint } from '../../src/engine/group/starting-point.js';
 import type { LogRecord, StoredGroup } from '../../src/engine/log-store.js';
-import { startingPoint } from '../../src/engine/starting-point.js';
 
 export interface Disk {
   readonly promised: StoredGroup['promised'];

@@ -33,6 +33,6 @@ export async function exploreWith(mistake: string, setting: Setting | PlacesSett
       if ('values' in setting) return ((await load('explorer.js')) as Explorer).explore(setting);
       return ((await load('places.js')) as PlacesExplorer).explorePlaces(setting);
     },
-    ['src', 'client/src', 'test/core', 'test/explore'],
+    ['src', 'packages/client/src', 'test/core', 'test/explore'],
   );
 }

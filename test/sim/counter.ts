@@ -1,4 +1,4 @@
-import type { NewCommand } from '../../src/engine/proposals/proposals.js';
+import type { NewCommand } from '../../src/engine/group/proposals/proposals.js';
 import { Halt, type StateMachine } from '../../src/state/state-machine.js';
 
 export interface Counter extends StateMachine {

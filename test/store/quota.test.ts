@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { constants } from 'node:os';
 import { test } from 'node:test';
-import { Paxmesh } from '../../client/src/index.js';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { one, record } from '../../src/conformance/log-store-world.js';
 import { isFull } from '../../src/store/segments/disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';

@@ -5,7 +5,7 @@ import type { Scene } from './scene.js';
 
 type Fault = (scene: Scene, node: NodeProcess) => Promise<void>;
 
-/** The clocks of a cluster may be wrong by this share: see MARGIN in src/engine/base/lease-keeper.ts. */
+/** The clocks of a cluster may be wrong by this share: see MARGIN in src/engine/group/lease/lease-keeper.ts. */
 const DRIFT = 0.05;
 const ANSWER_MS = 500;
 

@@ -9,7 +9,7 @@ import os from 'node:os';
 import perfHooks from 'node:perf_hooks';
 import timers from 'node:timers';
 import timersPromises from 'node:timers/promises';
-import { clock } from '../../client/src/platform.js';
+import { clock } from '../../packages/client/src/platform.js';
 import { systemClock } from '../../src/engine/system-clock.js';
 import type { Network } from './sockets.js';
 import type { ProcessEvent, World } from './time.js';

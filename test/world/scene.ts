@@ -1,5 +1,5 @@
 // What a workload works with: a cluster with faults, clients in processes of their own, and the time without faults at the end.
-import { Paxmesh, PaxmeshError } from '../../client/src/index.js';
+import { Paxmesh, PaxmeshError } from '../../packages/client/src/index.js';
 import type { Random } from '../../src/core/random.js';
 import type { Cluster } from '../cluster/cluster.js';
 import { eventually, pause } from '../cluster/node-process.js';

@@ -18,9 +18,11 @@ import {
   isComplete,
   NO_CHECKPOINT,
   readBlocks,
-} from '../checkpoints/checkpoint.js';
-import { differenceIn } from '../health/group-health.js';
-import { checksumOf } from '../log/checksum.js';
+} from '../group/checkpoints/checkpoint.js';
+import { differenceIn } from '../group/guards/group-health.js';
+import { checksumOf } from '../group/log/checksum.js';
+import { startingPoint } from '../group/starting-point.js';
+import { recordsOf } from '../group/startup.js';
 import {
   DELETED,
   FIRST_MEMBERS,
@@ -30,8 +32,6 @@ import {
   type StoredGroup,
   type StoreWrite,
 } from '../log-store.js';
-import { startingPoint } from '../starting-point.js';
-import { recordsOf } from '../startup.js';
 import { afterRecord, type LogEnd, MEMBERSHIP_VARIABLE, newClusterAfter, variable } from './new-cluster.js';
 
 /** Nothing replaces what only this store had. */

@@ -1,6 +1,6 @@
 // While careless machines change their version, are added and are rolled back, each command is applied once, under the same rule
 // on all nodes. A rule begins when all nodes have it, after the pause unless a command needs it. Until then, any node can go back.
-import { PaxmeshError } from '../../../client/src/index.js';
+import { PaxmeshError } from '../../../packages/client/src/index.js';
 import type { StateMachine } from '../../../src/state/state-machine.js';
 import { type NodeProcess, pause } from '../../cluster/node-process.js';
 import { purse } from '../../purse.js';

@@ -1,5 +1,5 @@
 // Two clients never believe at the same time that they hold a lock. When one dies with it, no other gets it before its ttl is over.
-import type { Lock } from '../../../client/src/index.js';
+import type { Lock } from '../../../packages/client/src/index.js';
 import { pause } from '../../cluster/node-process.js';
 import type { Workload } from '../scene.js';
 

@@ -1,5 +1,5 @@
 // Every follower gets each instance once and in order. An acknowledged value is in the log once, one with the outcome none never.
-import type { Commit } from '../../../client/src/index.js';
+import type { Commit } from '../../../packages/client/src/index.js';
 import { post } from '../../cluster/load.js';
 import type { NodeProcess } from '../../cluster/node-process.js';
 import type { Workload } from '../scene.js';

@@ -1,5 +1,5 @@
 // Transfers never change the sum of all accounts, and each has its effect once.
-import { PaxmeshError } from '../../../client/src/index.js';
+import { PaxmeshError } from '../../../packages/client/src/index.js';
 import type { Workload } from '../scene.js';
 
 const ACCOUNTS = ['account/a', 'account/b', 'account/c', 'account/d'];

@@ -1,0 +1,100 @@
+// A process that keeps its queues in a folder, without any server.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { createPaxmeshBackend } from '@paxmesh/jobs';
+import { withBackend } from 'bullmq';
+import { watched } from '../../../../test/children.js';
+import { scratchDirectory } from '../../../../test/scratch.js';
+
+const { Queue, Worker, QueueEvents } = withBackend(createPaxmeshBackend);
+
+const directory = scratchDirectory();
+
+/** Runs a program that begins as every app does, in a process of its own, and returns what it has printed. */
+async function run(program: string): Promise<string> {
+  // Inside the build, so that the program can import the packages by their names.
+  const file = join(import.meta.dirname, `program-${Math.random()}.js`);
+  await writeFile(
+    file,
+    `
+import { createPaxmeshBackend } from '@paxmesh/jobs';
+import { withBackend } from 'bullmq';
+const { Queue, Worker } = withBackend(createPaxmeshBackend);
+const connection = { folder: process.argv[2] };
+${program}`,
+  );
+  try {
+    const child = watched(
+      spawn(process.execPath, [file, join(directory, 'killed')], { stdio: ['ignore', 'pipe', 'inherit'] }),
+    );
+    let output = '';
+    child.stdout.setEncoding('utf8').on('data', (text) => {
+      output += text;
+    });
+    await once(child, 'close');
+    return output;
+  } finally {
+    await rm(file);
+  }
+}
+
+test('a job that was added before kill -9 is done by the next process', async () => {
+  await run(`
+await new Queue('mails', { connection }).add('welcome', { to: 'ada' });
+process.kill(process.pid, 'SIGKILL');`);
+  const output = await run(`
+const worker = new Worker('mails', async ({ data }) => console.log('mail to ' + data.to), { connection });
+worker.once('completed', () => worker.close());`);
+  assert.equal(output, 'mail to ada\n');
+});
+
+test('queues, workers and events of a process share a folder, which the last of them closes', async () => {
+  const connection = { folder: join(directory, 'shared') };
+  for (const round of [1, 2]) {
+    const events = new QueueEvents('sums', { connection });
+    await events.waitUntilReady();
+    const sums = new Queue<{ a: number }, number>('sums', { connection });
+    const worker = new Worker('sums', async ({ data }) => data.a + 1, { connection });
+    const job = await sums.add('sum', { a: round });
+    assert.equal(await job.waitUntilFinished(events), round + 1);
+    assert.equal((await sums.getWorkers()).length, 1);
+    await Promise.all([worker.close(), sums.close(), events.close()]);
+  }
+});
+
+test('a queue that is closed while it opens its folder leaves it to the next one', async () => {
+  const connection = { folder: join(directory, 'hasty') };
+  const hasty = new Queue('mails', { connection });
+  const closed = hasty.close();
+  const next = new Queue('mails', { connection });
+  assert.equal((await next.add('welcome', {})).id, '1');
+  await closed;
+  assert.equal(await next.getWaitingCount(), 1);
+  await next.close();
+});
+
+test('processes share a folder: one adds jobs, and another one does them', async () => {
+  const connection = { folder: join(directory, 'killed') };
+  const events = new QueueEvents('sums', { connection });
+  await events.waitUntilReady();
+  const sums = new Queue<{ a: number }, number>('sums', { connection });
+  const job = await sums.add('sum', { a: 1 });
+  const working = run(`
+const worker = new Worker('sums', async ({ data }) => data.a + 1, { connection });
+worker.once('completed', () => worker.close());`);
+  assert.equal(await job.waitUntilFinished(events), 2);
+  await working;
+  await Promise.all([sums.close(), events.close()]);
+});
+
+test('the settings of a Redis are refused', () => {
+  const connection = { host: 'localhost', port: 6379 } as unknown as { folder: string };
+  assert.throws(
+    () => new Queue('mails', { connection }),
+    /^TypeError: .*{ urls: .* }, { folder: 'data' } or a Paxmesh client, without host or port$/,
+  );
+});

@@ -1,0 +1,115 @@
+// The master of `main` gives away the places of servers that won't come back, and evens out the load. A move copies the state of a
+// group, so only a few run at a time.
+import type { GroupId, Millis, NodeId } from '../../core/ids.js';
+import { GROUPS } from '../../state/format/batch.js';
+import { jsonDraft } from '../../state/state-machine.js';
+import { idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/system/groups.js';
+import type { GroupComponents } from '../group/group-components.js';
+import type { Master } from '../group/master/master.js';
+import type { MasterTask } from '../group/master/master-tasks.js';
+import { FORGOTTEN_AFTER, GONE_MS, MOVES_MAX, STANDS_BY_FOR } from '../limits.js';
+import { Planner, type Presence, type Servers } from './planner.js';
+
+const LOOK_MS = 500;
+/** A move without a copy counts as this share of one. */
+const HANDOVER_SHARE = 1 / 16;
+/** Pause after a move that only evens out the load. */
+const BALANCE_MS = 10_000;
+
+/** Returns what this node knows about the servers now. Must be called with the components of `main`. */
+export function serversOf({
+  clock,
+  reports,
+  settings: { goneMs = GONE_MS },
+  tracker,
+}: Pick<GroupComponents, 'clock' | 'reports' | 'settings' | 'tracker'>): Servers {
+  const main = tracker.current;
+  const presenceOf = (id: NodeId): Presence => {
+    if (tracker.isLive(id)) return tracker.isStopping(id) ? 'stopping' : 'up';
+    const awayMs = tracker.awayMs(id, clock.now(), true);
+    if (awayMs >= FORGOTTEN_AFTER * goneMs) return 'lost';
+    if (!tracker.isStopping(id)) return 'away';
+    return awayMs >= goneMs ? 'stopped' : 'away';
+  };
+  const presences = new Map(main.members.map(({ id }) => [id, presenceOf(id)]));
+  // An app can have machines that only other groups get. The master of such a group checks them.
+  const isInMain = (name: string) => main.members.some(({ id }) => (reports.versionOn(id, name) ?? 0) > 0);
+  return {
+    main,
+    presenceOf: (id) => presences.get(id) ?? 'lost',
+    isLive: (id) => tracker.isLive(id),
+    isGone: (id) => !tracker.isLive(id) && tracker.awayMs(id, clock.now(), true) >= goneMs,
+    lackOf: (id, machines) =>
+      machines.find(({ name, version }) => (reports.versionOn(id, name) ?? 0) < version && isInMain(name)) ?? null,
+  };
+}
+
+export function placeGroups(
+  main: Pick<GroupComponents, 'propose' | 'replicated' | 'settings' | 'tracker'>,
+  master: Master,
+  serversNow: () => Servers,
+): MasterTask {
+  const { propose, replicated, settings, tracker } = main;
+  const lostMs = FORGOTTEN_AFTER * (settings.goneMs ?? GONE_MS);
+  /** The servers at the last look, and since when they have been like that. */
+  let seen = { presences: '', since: 0 };
+  /** The moves that this master has seen, with their share of MOVES_MAX. */
+  const moves = new Map<GroupId, { readonly since: Millis; readonly share: number }>();
+  let balanceAt: Millis = 0;
+  let looks = 0;
+
+  const place = (group: PlacedGroup, places: readonly Place[], now: Millis): number => {
+    const { id, version: expects } = group;
+    const own = looks;
+    propose(GROUPS, jsonDraft({ op: 'place', id, expects, places }), () => master.isSelf && own === looks);
+    const share = idsOf(places).every((node) => idsOf(group.places).includes(node)) ? HANDOVER_SHARE : 1;
+    moves.set(id, { since: now, share });
+    return share;
+  };
+  /** A move that cannot end must not hold up the others. */
+  const running = (groups: readonly PlacedGroup[], now: Millis): number => {
+    const moving = new Map(groups.filter(({ movesFrom }) => movesFrom.length > 0).map((group) => [group.id, group]));
+    for (const id of moves.keys()) if (!moving.has(id)) moves.delete(id);
+    let shares = 0;
+    for (const [id, { places }] of moving) {
+      const move = moves.get(id) ?? { since: now, share: 1 };
+      moves.set(id, move);
+      if (now - move.since < lostMs && idsOf(places, 'voter').every((node) => tracker.isLive(node)))
+        shares += move.share;
+    }
+    return shares;
+  };
+  const look = (now: Millis, isFirst: boolean) => {
+    looks += 1;
+    const servers = serversNow();
+    const { members } = servers.main;
+    const presences = members.map(({ id }) => `${id} ${servers.presenceOf(id)}`).join();
+    const groups = replicated.groups.list.added.filter(isPlaced);
+    let shares = running(groups, now);
+    const isCalm = presences === seen.presences;
+    if (!isCalm || isFirst) seen = { presences, since: now };
+    // Servers that stop together, or that restart one after the other, are not seen at the same moment.
+    if (!isCalm) return;
+    const planner = new Planner(groups, servers);
+    const urgent = groups.filter((group) => planner.isAtRisk(group));
+    for (const group of new Set([...urgent, ...groups])) {
+      const places = shares < MOVES_MAX ? planner.repaired(group) : null;
+      if (places === null) continue;
+      planner.moved(group.places, places);
+      shares += place(group, places, now);
+    }
+    const isChanging = members.some(({ id }) => !['up', 'lost'].includes(servers.presenceOf(id)));
+    if (isChanging || shares > 0 || now - seen.since < lostMs || now < balanceAt) return;
+    balanceAt = now + BALANCE_MS;
+    const fairer = planner.fairer();
+    if (fairer !== null) place(fairer.group, fairer.places, now);
+    else if (now - seen.since >= STANDS_BY_FOR * lostMs) {
+      const copied = groups.filter(({ places }) => idsOf(places, 'standby').length > 0);
+      for (const group of copied.slice(0, MOVES_MAX / HANDOVER_SHARE)) {
+        const places = group.places.filter(({ role }) => role !== 'standby');
+        place(group, places, now);
+      }
+    }
+  };
+  return { everyMs: LOOK_MS, hasWork: () => replicated.groups.hasPlaced, look };
+}

@@ -1,0 +1,171 @@
+// Applies chosen entries to the machines, in order, each command once. A machine can halt the group on this node: the
+// log keeps growing, and the same command is retried with back-off. No entry is skipped.
+import { CHECKSUM_START } from '../../core/checksum.js';
+import type { Entry } from '../../core/effects.js';
+import type { InstanceId, Millis } from '../../core/ids.js';
+import { InvariantBroken } from '../../core/invariant.js';
+import { batchTimeMs } from '../../state/format/batch.js';
+import { APPLY_AGAIN_MS, APPLY_AGAIN_MS_MAX } from '../limits.js';
+import type { Timer } from '../ports.js';
+import type { GroupComponents } from './group-components.js';
+
+/** What this component uses. */
+type Uses = Pick<
+  GroupComponents,
+  'applyFailed' | 'budget' | 'clock' | 'entryApplied' | 'fatal' | 'logCache' | 'replicated' | 'time' | 'trace'
+>;
+
+const READ_ENTRIES = 1000;
+const READ_BYTES = 4 * 1024 * 1024;
+
+export class Applier {
+  readonly #group: Uses;
+  #halted: string | null = null;
+  #busy = false;
+  /** Resolves when `#busy` becomes false. */
+  #resumed: Promise<void> = Promise.resolve();
+  #checksum = CHECKSUM_START;
+  #retryMs: Millis = APPLY_AGAIN_MS;
+  #retry: Timer | null = null;
+  #closed = false;
+  /** True while the state is wrong. A checkpoint will replace it, so nothing is applied to it. */
+  isStopped = false;
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  get applied(): InstanceId {
+    return this.#group.replicated.applied;
+  }
+
+  /** Why the group is halted on this node, or null. */
+  get halted(): string | null {
+    return this.#halted;
+  }
+
+  /** True while applying is paused, or while entries are read from the log. */
+  get isBusy(): boolean {
+    return this.#busy;
+  }
+
+  /** Checksum of the log up to the last applied instance. */
+  get checksum(): number {
+    return this.#checksum;
+  }
+
+  /** Adds a chosen entry to the log and applies it. Ignores known entries. */
+  learn(entry: Entry): void {
+    if (!this.#group.logCache.push(entry)) return;
+    this.#group.time.chosen(entry.value, batchTimeMs(entry.value.bytes));
+    this.offer(entry);
+  }
+
+  /**
+   * Applies the next chosen entry immediately. If the applier is halted or busy, or this turn has done enough, the
+   * entry is read from the log later.
+   */
+  offer(entry: Entry): void {
+    if (this.#halted !== null || this.#busy || this.isStopped || entry.instance <= this.applied) return;
+    if (this.#group.budget.isOver) {
+      void this.catchUp();
+      return;
+    }
+    try {
+      this.#apply(entry);
+    } catch (error) {
+      this.#halt(error);
+    }
+  }
+
+  /** Applies the entries in the log after the last applied instance. */
+  catchUp(): Promise<void> {
+    return this.whilePaused(async () => {});
+  }
+
+  /** Runs `work` while no entries are applied, then catches up. */
+  async whilePaused(work: () => Promise<void>): Promise<void> {
+    while (this.#busy) await this.#resumed;
+    this.#busy = true;
+    let resumed = () => {};
+    this.#resumed = new Promise((resolve) => {
+      resumed = resolve;
+    });
+    try {
+      await work();
+    } finally {
+      await this.#resume();
+      resumed();
+    }
+  }
+
+  /** Called when a checkpoint has replaced the state. `checksum` covers the log up to the checkpoint's instance. */
+  installed(checksum: number): void {
+    this.#checksum = checksum;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#retry?.cancel();
+  }
+
+  get #isOver(): boolean {
+    return this.#closed || this.isStopped;
+  }
+
+  #apply(entry: Entry): void {
+    const { instance } = entry;
+    const { replicated } = this.#group;
+    const value = replicated.read(entry.value.bytes);
+    const outcomes = replicated.apply(instance, value);
+    this.#checksum = entry.checksum;
+    this.#group.entryApplied(entry, value.commands, outcomes);
+  }
+
+  async #resume(): Promise<void> {
+    this.#retry?.cancel();
+    try {
+      // Entries that were chosen while the applier was busy are only in the log.
+      while (!this.#isOver && this.applied < this.#group.logCache.lastChosen) await this.#applyFromLog();
+    } catch (error) {
+      this.#busy = false;
+      this.#halt(error);
+      return;
+    }
+    this.#busy = false;
+    if (this.#halted === null) return;
+    this.#halted = null;
+    this.#retryMs = APPLY_AGAIN_MS;
+    this.#group.trace({ name: 'resumed', level: 'error', facts: { reason: null } });
+  }
+
+  async #applyFromLog(): Promise<void> {
+    const { budget } = this.#group;
+    const entries = await this.#group.logCache.read(this.applied + 1, READ_ENTRIES, READ_BYTES);
+    if (entries.length === 0) throw new Error('the log no longer has it');
+    for (const entry of entries) {
+      if (budget.isOver) await budget.next();
+      if (this.#isOver) return;
+      if (this.applied < entry.instance) this.#apply(entry);
+    }
+  }
+
+  #halt(error: unknown): void {
+    if (error instanceof InvariantBroken) {
+      this.#group.fatal(error);
+      return;
+    }
+    const reason = error instanceof Error ? error.message : String(error);
+    const halted = `the group is halted on this node at instance ${this.applied + 1}: ${reason}`;
+    if (halted !== this.#halted) this.#group.trace({ name: 'halted', level: 'error', facts: { reason: halted } });
+    this.#halted = halted;
+    this.#group.applyFailed(this.#halted);
+    this.#retry = this.#group.clock.after(this.#retryMs, () => void this.#tryAgain());
+    this.#retryMs = Math.min(this.#retryMs * 2, APPLY_AGAIN_MS_MAX);
+  }
+
+  async #tryAgain(): Promise<void> {
+    if (this.#closed || this.#busy) return;
+    await this.catchUp();
+  }
+}

@@ -1,0 +1,217 @@
+// Shadows are second copies of state machines (StateMachine.shadow), so that checkpoints do not block the machines.
+// When a checkpoint is due, the shadows apply the log up to its instance in small steps, and are written instead of the
+// machines. They are compared with the machines. If one differs, all are dropped and ShadowLost is thrown.
+import type { Entry } from '../../../core/effects.js';
+import type { InstanceId } from '../../../core/ids.js';
+import { outcomeOf } from '../../../state/execution.js';
+import { readValue } from '../../../state/format/batch.js';
+import { readSections } from '../../../state/format/sections.js';
+import { GroupMetadata } from '../../../state/metadata/group-metadata.js';
+import type { ReplayContext } from '../../../state/replay-context.js';
+import { METADATA, type StandIns } from '../../../state/snapshot/group-snapshot.js';
+import {
+  type AgreedVersion,
+  atOnce,
+  canSnapshot,
+  commandFor,
+  digestIn,
+  type StateMachine,
+} from '../../../state/state-machine.js';
+import type { Clock } from '../../ports.js';
+import type { GroupComponents } from '../group-components.js';
+import { type Checkpoint, readBlocks } from './checkpoint.js';
+
+/** What this component uses. */
+type Uses = Pick<GroupComponents, 'clock' | 'id' | 'logCache' | 'replicated' | 'store'>;
+
+/** Limits for the work in one turn of the event loop. */
+const SLICE_MS = 3;
+const SLICE_COMMANDS = 500;
+const READ_ENTRIES = 200;
+const READ_BYTES = 1024 * 1024;
+
+/** The shadows cannot give this checkpoint. The machines themselves can. */
+export class ShadowLost extends Error {
+  override readonly name = 'ShadowLost';
+}
+
+/** The shadows as the source of one checkpoint. */
+export interface ShadowSource {
+  /** Snapshots by machine name, to be read after `bringUp`. Reading throws ShadowLost. */
+  readonly chunks: StandIns;
+  /** Applies the log up to the instance that was the last applied one when the source was made. Throws ShadowLost. */
+  bringUp(isWanted: () => boolean): Promise<void>;
+}
+
+interface ShadowState {
+  readonly machines: ReadonlyMap<string, StateMachine>;
+  /** Last instance that the shadows have applied completely. */
+  at: InstanceId;
+  /** The agreed versions of the machines after that instance. */
+  readonly versions: Map<string, number>;
+}
+
+export class Shadows {
+  readonly #group: Uses;
+  readonly #replay: ReplayContext | null;
+  /** The machines that have shadows. */
+  readonly #originals: readonly StateMachine[];
+  #state: ShadowState | null = null;
+
+  constructor(group: Uses) {
+    this.#group = group;
+    const { replicated } = group;
+    this.#replay = replicated.replay;
+    this.#originals =
+      replicated.replay === null ? [] : [...replicated.machines].filter(({ shadow }) => shadow !== undefined);
+  }
+
+  get exist(): boolean {
+    return this.#originals.length > 0;
+  }
+
+  /**
+   * Must be called between two instances, with the newest checkpoint. Returns null if the log does not lead from the
+   * shadows or that checkpoint to the current state, for example after a restore.
+   */
+  standIn(current: Checkpoint | null): ShadowSource | null {
+    if (this.#state !== null && !this.#canReplayAfter(this.#state.at)) this.#state = null;
+    if (this.#state === null && !this.#canReplayAfter(current?.instance ?? -1)) return null;
+    const { applied: through, metadata } = this.#group.replicated;
+    const digests = new Map(
+      this.#originals.map((each) => [each.name, digestIn(each, agreedIn(metadata, each.name).version)]),
+    );
+    return {
+      chunks: new Map(this.#originals.map(({ name }) => [name, this.#chunksOf(name)])),
+      bringUp: async (isWanted) => {
+        try {
+          this.#state ??= await this.#create(current);
+          await this.#applyLog(this.#state, through, isWanted);
+          checkDigests(this.#state, digests);
+        } catch (error) {
+          throw this.#lost(error);
+        }
+      },
+    };
+  }
+
+  #canReplayAfter(instance: InstanceId): boolean {
+    return this.#replay !== null && instance >= this.#replay.since && instance + 1 >= this.#group.logCache.firstKept;
+  }
+
+  /** Makes new shadows, from the newest checkpoint or empty. */
+  async #create(current: Checkpoint | null): Promise<ShadowState> {
+    const machines = new Map(this.#originals.map((machine) => [machine.name, shadowOf(machine)]));
+    const state = { machines, at: current?.instance ?? -1, versions: new Map<string, number>() };
+    if (current === null) return state;
+    const { store, id: group } = this.#group;
+    const restores: ((instance: InstanceId) => void)[] = [];
+    for await (const { name, chunks } of readSections(readBlocks(store, group, current.name, current))) {
+      if (name === METADATA) state.versions = new Map((await GroupMetadata.read(chunks)).versions);
+      const restore = await machines.get(name)?.restore?.(chunks, agreedIn(state, name));
+      if (restore !== undefined) restores.push(restore);
+    }
+    for (const restore of restores) restore(current.instance);
+    return state;
+  }
+
+  async #applyLog(state: ShadowState, through: InstanceId, isWanted: () => boolean): Promise<void> {
+    const slices = new Slices(this.#group.clock);
+    while (state.at < through) {
+      const entries = await this.#group.logCache.read(state.at + 1, READ_ENTRIES, READ_BYTES);
+      if (entries.length === 0) throw new Error(`the log no longer has instance ${state.at + 1}`);
+      for (const entry of entries) {
+        if (state.at === through) return;
+        if (!isWanted()) throw new Error('the checkpoint is no longer wanted');
+        await this.#apply(state, entry, slices);
+        state.at = entry.instance;
+      }
+    }
+  }
+
+  async #apply(state: ShadowState, { instance, value }: Entry, slices: Slices): Promise<void> {
+    const timeMs = this.#replay?.timeMsOf(instance);
+    if (timeMs === undefined) throw new Error(`the state was replaced after instance ${instance}`);
+    const { commands, wallMs } = readValue(value.bytes);
+    for (const [index, command] of commands.entries()) {
+      if (slices.isOver()) await slices.next();
+      const machine = state.machines.get(command.machine);
+      // The proposer has refused a command that is done.
+      if (machine === undefined || command.done !== undefined) continue;
+      const version = Math.max(agreedIn(state, machine.name).version, command.version ?? 1);
+      state.versions.set(machine.name, version);
+      if (this.#replay?.wasWithheld(instance, index)) continue;
+      const expected = this.#group.replicated.metadata.refusals.find(instance, index);
+      try {
+        const outcome = outcomeOf(
+          atOnce(machine.apply(commandFor(command), { instance, index, timeMs, wallMs, version })),
+        );
+        if ((outcome.applied ? undefined : outcome.code) === expected) continue;
+      } catch (error) {
+        // Its machine failed, too, and may have changed its state first.
+        if (expected === 'machine-failed') continue;
+        throw error;
+      }
+      throw new Error(`the shadow of ${command.machine} has another result for the command at ${instance}.${index}`);
+    }
+  }
+
+  /** Nothing is applied to the shadows while this is read. */
+  async *#chunksOf(name: string): AsyncGenerator<Uint8Array> {
+    try {
+      const state = this.#state;
+      const chunks = state?.machines.get(name)?.snapshot?.(agreedIn(state, name));
+      if (chunks === undefined) throw new Error(`the shadow of ${name} was dropped`);
+      yield* chunks;
+    } catch (error) {
+      throw this.#lost(error);
+    }
+  }
+
+  /** Drops the shadows, which may have applied an instance in part. */
+  #lost(error: unknown): ShadowLost {
+    this.#state = null;
+    return new ShadowLost(error instanceof Error ? error.message : String(error), { cause: error });
+  }
+}
+
+/** Divides work into slices, so that it never holds the event loop for long. */
+class Slices {
+  readonly #clock: Clock;
+  #startedAt: number;
+  #left = SLICE_COMMANDS;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#startedAt = clock.now();
+  }
+
+  /** Called before each command. */
+  isOver(): boolean {
+    return this.#left-- <= 0 || this.#clock.now() - this.#startedAt >= SLICE_MS;
+  }
+
+  async next(): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    this.#startedAt = this.#clock.now();
+    this.#left = SLICE_COMMANDS;
+  }
+}
+
+function shadowOf(machine: StateMachine): StateMachine {
+  const shadow = atOnce(machine.shadow?.());
+  if (shadow !== undefined && shadow !== machine && canSnapshot(shadow)) return shadow;
+  throw new Error(`shadow() of ${machine.name} must return another machine with snapshot and restore`);
+}
+
+function agreedIn({ versions }: Pick<GroupMetadata, 'versions'>, machine: string): AgreedVersion {
+  return { version: versions.get(machine) ?? 1 };
+}
+
+function checkDigests(state: ShadowState, digests: ReadonlyMap<string, string | null>): void {
+  for (const [name, machine] of state.machines) {
+    const [shadow, original] = [digestIn(machine, agreedIn(state, name).version), digests.get(name) ?? null];
+    if (shadow === null || original === null || shadow === original) continue;
+    throw new Error(`the shadow of ${name} has digest ${shadow}, and ${name} has ${original}`);
+  }
+}

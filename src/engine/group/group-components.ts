@@ -1,0 +1,66 @@
+// What the components of a group can use. Each names what it needs, and gets nothing else.
+import type { Entry } from '../../core/effects.js';
+import type { Command } from '../../state/format/command.js';
+import type { CommandOutcome } from '../../state/outcome.js';
+import type { ReplicatedState } from '../../state/replicated-state.js';
+import type { Draft } from '../../state/state-machine.js';
+import type { PaxmeshError } from '../errors.js';
+import type { GroupLoop } from '../loop/group-loop.js';
+import type { WorkBudget } from '../loop/work-budget.js';
+import type { TraceNote } from '../ports.js';
+import type { GroupOptions } from './group-options.js';
+import type { LeaseKeeper } from './lease/lease-keeper.js';
+import type { ChangeSignal } from './log/change-signal.js';
+import type { GroupClock } from './log/group-clock.js';
+import type { LogCache } from './log/log-cache.js';
+import type { RoundLog } from './log/round-log.js';
+import type { StoreCapacity } from './log/store-capacity.js';
+import type { MemberCapabilities } from './peers/capabilities.js';
+import type { MachineReports } from './peers/machine-reports.js';
+import type { OutcomeReports } from './peers/outcome-reports.js';
+import type { PeerTracker } from './peers/peer-tracker.js';
+
+type Given =
+  | ('id' | 'name' | 'self' | 'origin' | 'epoch' | 'settings' | 'store' | 'transport' | 'clock' | 'memory')
+  | ('limits' | 'masterCounts' | 'fatal' | 'guests' | 'invite' | 'placement');
+
+export interface GroupComponents extends GroupEvents, Pick<GroupOptions, Given> {
+  /**
+   * First number for forwards and read rounds. Random, so that answers meant for an earlier process of this node do not
+   * match.
+   */
+  readonly firstNumber: number;
+  readonly loop: GroupLoop;
+  readonly budget: WorkBudget;
+  readonly replicated: ReplicatedState;
+  readonly logCache: LogCache;
+  readonly time: GroupClock;
+  readonly changes: ChangeSignal;
+  readonly tracker: PeerTracker;
+  readonly capabilities: MemberCapabilities;
+  readonly reports: MachineReports;
+  readonly capacity: StoreCapacity;
+  readonly rounds: RoundLog;
+  readonly outcomeReports: OutcomeReports;
+  readonly lease: LeaseKeeper;
+
+  trace(note: Omit<TraceNote, 'group'>): void;
+  /** Proposes a command of the engine. Drops it if `isWanted` returns false just before it is proposed. */
+  propose(machine: string, draft: Draft, isWanted: () => boolean): void;
+  /** Called when this node can prove that a process has ended. What it holds is then free. */
+  processEnded(process: string): void;
+}
+
+/** What components report to the group. */
+export interface GroupEvents {
+  /** Called after each applied entry, with one outcome for each command, in order. */
+  entryApplied(entry: Entry, commands: readonly Command[], outcomes: readonly CommandOutcome[]): void;
+  /** Called when an entry cannot be applied. */
+  applyFailed(reason: string): void;
+  /** Called when a peer's checkpoint has replaced the state, before the replica is notified. */
+  stateReplaced(): void;
+  /** Called when this node can no longer take part in the group, for example because its store failed. */
+  suspended(error: PaxmeshError): void;
+  /** Called when a peer knows votes that are missing from this store. */
+  lostVotes(detail: string): void;
+}

@@ -1,0 +1,92 @@
+// What a node gives to each of its groups.
+import type { GroupId, Millis, NodeId, StoreId } from '../../core/ids.js';
+import type { Member, Membership } from '../../core/membership.js';
+import type { Protocols } from '../../state/format/protocol.js';
+import type { GroupLimits } from '../../state/limits.js';
+import type { ReplicatedState } from '../../state/replicated-state.js';
+import type { StateMachine } from '../../state/state-machine.js';
+import type { LogStore } from '../log-store.js';
+import type { SharedLoop } from '../loop/group-loop.js';
+import type { MemoryBudget } from '../loop/memory-budget.js';
+import type { Clock, PeerAddress, Trace, Transport } from '../ports.js';
+import type { MasterCounts } from './lease/master-counts.js';
+import type { MachineReports } from './peers/machine-reports.js';
+
+export interface GroupSettings {
+  readonly leaseMs: Millis;
+  /** Default deadline of an operation. */
+  readonly timeoutMs: Millis;
+  /** How long the founders look for a cluster that exists already. Default: 0. */
+  readonly searchMs?: Millis | undefined;
+  /** Only simulations change it. Default: GONE_MS. */
+  readonly goneMs?: Millis | undefined;
+  /** Default: VERSION_PAUSE_MS. */
+  readonly versionPauseMs?: Millis | undefined;
+  readonly valueBytesMax: number;
+  /** Only simulations change them. */
+  readonly protocols?: Protocols | undefined;
+  /** The node whose guest this one is: see guests.ts. */
+  readonly host?: NodeId | undefined;
+  /** Prefix of the paths of the HTTP API, for links. */
+  readonly apiPath: string;
+}
+
+/** Says who should be a member of a group. Its master changes the members accordingly. */
+export interface Placement {
+  /** Those of `main`, unless the group is placed. */
+  members(): Membership;
+  /** Whether the group has its own servers. */
+  isPlaced(): boolean;
+  /** Returns the address of a member of the cluster. Throws member-not-found. */
+  addressOf(id: NodeId): string;
+  /** Makes `main` agree on a change of the members. */
+  change(before: readonly Member[], after: readonly Member[], timeoutMs?: Millis): Promise<void>;
+  /** Whether `main` doesn't know yet that the group has moved, or has used a machine. */
+  hasNews(): boolean;
+  /** Tells `main` the news. */
+  report(): void;
+}
+
+export interface GroupOptions {
+  /** Names the group in the store and in messages. */
+  readonly id: GroupId;
+  readonly name: string;
+  /** Id of this node. */
+  readonly self: NodeId;
+  /** Identifies this process. A restarted node has another origin. */
+  readonly origin: string;
+  /** Epoch of the store when this process started (StoreOpening). */
+  readonly epoch: number;
+  readonly storeId: StoreId;
+  /** The configured members, used until the group has a membership. */
+  readonly configured: Membership;
+  readonly settings: GroupSettings;
+  /** Only simulations change these. */
+  readonly limits?: Partial<GroupLimits> | undefined;
+  readonly machines: readonly StateMachine[];
+  /** The components of group `main`, unless this is it. */
+  readonly main?: { readonly replicated: ReplicatedState; readonly reports: MachineReports } | undefined;
+  readonly store: LogStore;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly loop: SharedLoop;
+  readonly trace: Trace;
+  readonly masterCounts: MasterCounts;
+  readonly memory: MemoryBudget;
+  /** Called when the node must update its links. */
+  readonly membersChanged: () => void;
+  /** What `main` has agreed on for this group. Null for `main` itself. */
+  readonly placement: Placement | null;
+  /** Names of the groups that `main` lists from its first instance on. */
+  readonly firstGroups: readonly string[];
+  /** Called when the list of groups in `main` may have changed. */
+  readonly groupsChanged: () => void;
+  /** Returns the guests that learn the log from this node. */
+  readonly guests: () => readonly NodeId[];
+  /** Keeps a link to a node that is not a member yet. The returned function ends that. */
+  readonly invite: (peer: PeerAddress) => () => void;
+  /** Reopens the store and loads all groups again. */
+  readonly reload: (reason: string) => void;
+  /** Called when an invariant is broken. Stops the node. */
+  readonly fatal: (error: unknown) => void;
+}

@@ -1,0 +1,63 @@
+// While the log grows, a node reports to its peers now and then how far it is, to which cluster it belongs, a checksum of its state,
+// and whether its store has space. That reveals members that lag, belong to another cluster, have another state, or are full.
+import type { Millis } from '../../../core/ids.js';
+import { sharedMoment } from '../../loop/deadlines.js';
+import type { Progress } from '../../messages.js';
+import type { PeerHello } from '../../ports.js';
+import type { GroupComponents } from '../group-components.js';
+import type { CorruptionCheck } from './corruption-check.js';
+
+/** What this component uses. */
+type Uses = Pick<
+  GroupComponents,
+  'capacity' | 'logCache' | 'loop' | 'memory' | 'replicated' | 'self' | 'trace' | 'tracker' | 'transport'
+>;
+
+/** A report follows after this time, at the next moment that all groups share. */
+const REPORT_MS = 500;
+
+export class ProgressReports {
+  readonly #group: Uses;
+  readonly #corruptionCheck: CorruptionCheck;
+
+  constructor(group: Uses, corruptionCheck: CorruptionCheck) {
+    this.#group = group;
+    this.#corruptionCheck = corruptionCheck;
+  }
+
+  /** Called when an instance was chosen. */
+  advanced(now: Millis): void {
+    this.#group.loop.deadlines.setBy('progress', sharedMoment(now + REPORT_MS, REPORT_MS));
+  }
+
+  report(): void {
+    const { gid, current } = this.#group.tracker;
+    const state = this.#corruptionCheck.newest;
+    const hasRoom = this.#group.capacity.problem === null;
+    const { lastChosen } = this.#group.logCache;
+    const stateBytesMax = this.#group.memory.reportedMax;
+    const report: Progress = { type: 'progress', gid, lastChosen, state, hasRoom, stateBytesMax };
+    for (const { id } of current.members) if (id !== this.#group.self) this.#group.loop.send(id, report);
+  }
+
+  heard({ id, store }: PeerHello, { gid, lastChosen, state, hasRoom, stateBytesMax }: Progress): void {
+    // A node without any data of an added group only knows the group's first gid, which `paxmesh recover` may have
+    // changed.
+    const own = this.#group.replicated.applied < 0 ? null : this.#group.tracker.gid;
+    if (gid !== null && own !== null && gid !== own) {
+      // The handshake could not detect this, because one of the two clusters did not exist yet.
+      this.#group.trace({ name: 'other-cluster', level: 'warn', facts: { peer: id } });
+      this.#group.transport.disconnect(id);
+      return;
+    }
+    this.#group.tracker.progress(id, lastChosen);
+    this.#group.tracker.room(id, hasRoom);
+    this.#group.memory.heard(id, stateBytesMax);
+    if (state !== null) this.#corruptionCheck.heard(id, state);
+    const open = this.#group.loop.replica?.open ?? null;
+    if (open === null || lastChosen < open) return;
+    // This node lags, and may not reach the node that counts majorities. The replica learns this from a question about
+    // an instance beyond its log.
+    this.#group.loop.input({ type: 'deliver', from: id, store, message: { type: 'ask', open: lastChosen + 1 } });
+  }
+}

@@ -1,0 +1,356 @@
+// Knows the members of a group, which of them this node can reach, how far their logs are, and whose votes count.
+import { crc32 } from 'node:zlib';
+import type { GroupId, InstanceId, Millis, NodeId, StoreId } from '../../../core/ids.js';
+import {
+  type Member,
+  type Membership,
+  mayVote,
+  memberOf,
+  quorumOf,
+  VOTERS_MIN,
+  votersOf,
+} from '../../../core/membership.js';
+import type { Message } from '../../../core/message.js';
+import type { PeerHello, Transport } from '../../ports.js';
+import type { MembersView } from '../../views.js';
+
+/** A replica that restarts below the applied instance needs the membership of that time. */
+const MEMBERSHIPS_KEPT = 64;
+
+/** What this process knows about a node. */
+interface KnownNode {
+  /** The identity that its store has proved in its last handshake. */
+  store?: StoreId;
+  votedAt?: Millis;
+  /** The first instance on which it owes this node a vote. */
+  owed?: InstanceId | undefined;
+  /** The highest instance that it is known to hold. */
+  lastChosen?: InstanceId | undefined;
+  isFull?: boolean;
+  awaySince?: Millis | undefined;
+  /** Set if it was told to stop. Drained: its callers have their answers. */
+  stopping?: 'now' | 'drained' | undefined;
+}
+
+export class PeerTracker {
+  readonly self: NodeId;
+  readonly #group: GroupId;
+  /** Identity of this node's store. */
+  readonly storeId: StoreId;
+  readonly #configured: Membership;
+  readonly #transport: Transport;
+  #current: Membership;
+  /** The newest memberships, oldest first. */
+  readonly #memberships: Membership[];
+  readonly #nodes = new Map<NodeId, KnownNode>();
+  /** Why this node's store may have lost a vote, or null. */
+  lostVote: string | null = null;
+  /** Which closed instances the store had lost at the start, or null. */
+  lostLog: string | null = null;
+  /** The group id recorded in the store. */
+  storedGid: string | null = null;
+  /** The protocol recorded in the store. */
+  storedProtocol = 1;
+  /** The last instance in the store when this node left the group and deleted it, or -1 if the store has the group. */
+  deletedThrough: InstanceId = -1;
+
+  /** `configured`: the members from the settings, used until the group has a membership of its own. */
+  constructor(self: NodeId, group: GroupId, storeId: StoreId, configured: Membership, transport: Transport) {
+    this.self = self;
+    this.#group = group;
+    this.storeId = storeId;
+    this.#configured = configured;
+    this.#transport = transport;
+    this.#current = configured;
+    this.#memberships = [configured];
+  }
+
+  /** The membership as applied on this node. */
+  get current(): Membership {
+    return this.#current;
+  }
+
+  /**
+   * The group's id, or null before the group is created. After a restart it is known before instance 0 is applied
+   * again.
+   */
+  get gid(): string | null {
+    return this.#current.gid ?? this.storedGid;
+  }
+
+  get isMember(): boolean {
+    return memberOf(this.#current, this.self) !== undefined;
+  }
+
+  /**
+   * Position among the voters; all other nodes come after the last voter. Groups begin with different voters, so that these share the
+   * work.
+   */
+  get rank(): number {
+    const voters = votersOf(this.#current);
+    const position = voters.findIndex(({ id }) => id === this.self);
+    return position < 0 ? voters.length : (position + crc32(this.#group)) % voters.length;
+  }
+
+  /** Called when a membership was applied. */
+  changed(membership: Membership): void {
+    this.#current = membership;
+    this.#memberships.push(membership);
+    if (this.#memberships.length > MEMBERSHIPS_KEPT) this.#memberships.shift();
+  }
+
+  /** Returns the members that vote on this instance. */
+  deciding(instance: InstanceId): Membership {
+    return this.#memberships.findLast((membership) => membership.version < instance) ?? this.#configured;
+  }
+
+  #node(id: NodeId): KnownNode {
+    const node = this.#nodes.get(id) ?? {};
+    this.#nodes.set(id, node);
+    return node;
+  }
+
+  connected({ id, store }: PeerHello): void {
+    for (const known of this.#nodes.keys()) if (!this.isPresent(known)) this.#nodes.delete(known);
+    const node = this.#node(id);
+    // The old progress belonged to another store.
+    if (node.store !== store) node.lastChosen = undefined;
+    node.store = store;
+    if (!this.#hasOtherStore(id)) node.awaySince = undefined;
+    node.owed = undefined;
+    node.stopping = undefined;
+  }
+
+  disconnected(id: NodeId, now: Millis): void {
+    const node = this.#node(id);
+    if (node.awaySince === undefined || !this.#hasOtherStore(id)) node.awaySince = now;
+  }
+
+  /**
+   * Returns whether a connected voter has voted on everything that this node, the master, has proposed up to `chosen`. One
+   * whose disk is full or broken does not. Nothing is expected from before the first call, or from another store.
+   */
+  keepsVoting(id: NodeId, chosen: InstanceId): boolean {
+    if (id === this.self || this.#hasOtherStore(id) || memberOf(this.#current, id)?.role !== 'voter') return true;
+    const node = this.#node(id);
+    node.owed ??= chosen + 1;
+    return node.owed > chosen;
+  }
+
+  /**
+   * Returns how long a member, or its listed store, has been away, or has not voted, as far as this process knows. 0: it is
+   * connected and votes.
+   */
+  awayMs(id: NodeId, now: Millis, keepsVoting: boolean): Millis {
+    if (this.isLive(id) && !this.#hasOtherStore(id) && keepsVoting) return 0;
+    const node = this.#node(id);
+    node.awaySince ??= now;
+    return now - node.awaySince;
+  }
+
+  /** A node was told to stop. It may come back after that. `isDrained`: its callers have their answers. */
+  stopping(id: NodeId, isDrained: boolean): void {
+    this.#node(id).stopping = isDrained ? 'drained' : 'now';
+  }
+
+  isDrained(id: NodeId): boolean {
+    return this.#nodes.get(id)?.stopping === 'drained';
+  }
+
+  isStopping(id: NodeId): boolean {
+    return this.#nodes.get(id)?.stopping !== undefined;
+  }
+
+  get #standbys(): readonly Member[] {
+    return this.#current.members.filter((member) => member.role === 'standby' && this.stays(member.id));
+  }
+
+  /** Says what this node waits for before it stops. */
+  get awaitedStandby(): string {
+    const standbys = this.#standbys;
+    const others = standbys.length === 0 ? 'the other members' : listOf(standbys);
+    return `this node was told to stop, and waits until ${others} can do without its vote; to stop it now, send the signal again`;
+  }
+
+  /** Whether the node is connected, and was not told to stop. */
+  stays(id: NodeId): boolean {
+    return this.isLive(id) && !this.isStopping(id);
+  }
+
+  /** Whether the node is a member or connected. Other nodes may never return, so nothing is stored about them. */
+  isPresent(id: NodeId): boolean {
+    return memberOf(this.#current, id) !== undefined || this.isLive(id);
+  }
+
+  /** Reads from a protocol message how far its sender is. */
+  heard(from: NodeId, message: Message, now: Millis): void {
+    if (message.type === 'accepted') {
+      const node = this.#node(from);
+      node.votedAt = now;
+      node.owed = message.instance + 1;
+      if (!this.#hasOtherStore(from)) node.awaySince = undefined;
+    }
+    const open = 'open' in message ? message.open : message.type === 'chosen' ? message.instance + 1 : message.instance;
+    this.progress(from, open - 1);
+  }
+
+  /** A voter that has the log up to `lastChosen` has extended the lease, which is as good a sign of life as a vote. */
+  promisedLease(from: NodeId, lastChosen: InstanceId, now: Millis): void {
+    this.#node(from).votedAt = now;
+    this.progress(from, lastChosen);
+  }
+
+  /** A halted node, and one that may have lost a vote, do not vote. */
+  hasVotedSince(id: NodeId, time: Millis): boolean {
+    return (this.#nodes.get(id)?.votedAt ?? Number.NEGATIVE_INFINITY) >= time;
+  }
+
+  /** Records that a peer holds all instances up to `lastChosen`. */
+  progress(from: NodeId, lastChosen: InstanceId): void {
+    const node = this.#node(from);
+    node.lastChosen = Math.max(lastChosen, node.lastChosen ?? -1);
+  }
+
+  room(from: NodeId, hasRoom: boolean): void {
+    this.#node(from).isFull = !hasRoom;
+  }
+
+  /** Returns the other reachable voters that have not reported a full store. */
+  othersWithRoom(): readonly NodeId[] {
+    const ids = this.liveVoters().map(({ id }) => id);
+    return ids.filter((id) => id !== this.self && this.#nodes.get(id)?.isFull !== true);
+  }
+
+  /** Returns the identity that a node's store has proved, or null before its first handshake. */
+  storeOf(id: NodeId): StoreId | null {
+    return id === this.self ? this.storeId : (this.#nodes.get(id)?.store ?? null);
+  }
+
+  hasQuorum(membership: Membership = this.#current): boolean {
+    return this.liveVoters(membership).length >= quorumOf(membership);
+  }
+
+  /** Returns the voters that this node can reach and whose votes count. */
+  liveVoters(membership: Membership = this.#current): readonly Member[] {
+    return votersOf(membership).filter(({ id }) => this.isLive(id) && this.#mayVote(membership, id));
+  }
+
+  /**
+   * Says which voters are missing from the quorum, and what to do about it. Without a quorum none can be readmitted. `isBehind`: this
+   * node lacks instances, so `membership` may be an old one that lists former stores.
+   */
+  explainNoQuorum(membership: Membership = this.#current, isBehind = false): string {
+    if (this.isAlone && this.needsReadmission !== null) return this.needsReadmission;
+    const voters = votersOf(membership);
+    const down = voters.filter(({ id }) => !this.isLive(id));
+    const barred = voters.filter(({ id }) => this.isLive(id) && !this.#mayVote(membership, id));
+    const live = voters.length - down.length;
+    const missing = quorumOf(membership) - (live - barred.length);
+    const lost = `${listOf(barred)} might have lost votes with an earlier store`;
+    if (missing > down.length) {
+      if (isBehind) return 'this node is catching up and does not know the members yet';
+      return `${lost}, and too few others can vote to readmit ${barred.length === 1 ? 'it' : 'them'}; bring back an earlier store, or run paxmesh recover`;
+    }
+    const reachable = `only ${live} of ${voters.length} members ${are(live)} reachable`;
+    const refusal = this.#refusalBy(down);
+    if (refusal !== null) return `${barred.length > 0 ? lost : reachable}, and ${refusal}`;
+    const absent = `${listOf(down)} ${are(down.length)} down`;
+    const start = down.length === 1 ? 'it' : missing === 1 ? 'one of them' : `${missing} of them`;
+    return barred.length > 0 ? `${lost}, and ${absent}; start ${start}` : `${reachable} (${absent}); start ${start}`;
+  }
+
+  /** Says which founding members this node cannot reach, and what to do about it, or null. */
+  get missingFounders(): string | null {
+    const down = votersOf(this.#current).filter(({ id }) => !this.isLive(id));
+    if (down.length === 0) return null;
+    const start = `${listOf(down)} ${are(down.length)} down; start ${down.length === 1 ? 'it' : 'them'}`;
+    return this.#refusalBy(down) ?? start;
+  }
+
+  /** Says which of these members run and do not accept this node, and why, or null. */
+  #refusalBy(members: readonly Member[]): string | null {
+    const refusing = members.filter(({ id }) => this.#transport.refusalOf(id) !== null);
+    const [first] = refusing;
+    if (first === undefined) return null;
+    const verb = refusing.length === 1 ? 'refuses' : 'refuse';
+    return `${listOf(refusing)} ${verb} this node: ${this.#transport.refusalOf(first.id)}`;
+  }
+
+  /** Returns the last instance that a peer is known to hold, or null before it has reported one. */
+  lastChosenAt(id: NodeId): InstanceId | null {
+    return this.#nodes.get(id)?.lastChosen ?? null;
+  }
+
+  /** True for this node, and for a peer with a working link. */
+  isLive(id: NodeId): boolean {
+    return id === this.self || this.#transport.isConnected(id);
+  }
+
+  /** Why this node's votes do not count until it is readmitted, or null. */
+  get needsReadmission(): string | null {
+    const listed = memberOf(this.#current, this.self)?.store ?? null;
+    const readmit = `run paxmesh members readmit ${this.self}`;
+    if (listed !== null && listed !== this.storeId) {
+      return `the membership lists another store for this node, so votes might be missing; correct PAXMESH_STORE if it is wrong; if not, the others readmit this node after half a minute, or ${readmit}`;
+    }
+    if (this.lostVote === null) return null;
+    if (this.isAlone) return `${this.lostVote}; stop this node, then run paxmesh recover`;
+    // If all nodes have lost votes, the last copies of the log are in their stores.
+    return `${this.lostVote}; if a majority can still vote, wipe the store, then ${readmit}; if not, keep all stores and run paxmesh recover`;
+  }
+
+  /** This node is the only voter, so no other node knows what it has lost. */
+  get isAlone(): boolean {
+    return votersOf(this.#current).every(({ id }) => id === this.self);
+  }
+
+  /** `lastChosen`: that of this node. */
+  view(lastChosen: InstanceId): MembersView {
+    const { gid, version, members, voters = VOTERS_MIN } = this.#current;
+    return {
+      gid,
+      version,
+      voters,
+      members: members.map((member) => ({
+        id: member.id,
+        url: member.url,
+        role: member.role,
+        replaces: this.#replacedBy(member),
+        live: this.isLive(member.id),
+        lastChosen: member.id === this.self ? lastChosen : this.lastChosenAt(member.id),
+        needsReadmission: this.#mustBeReadmitted(member.id),
+      })),
+    };
+  }
+
+  /** Returns the voter whose place the member takes. The first standby takes that of the first voter that is away. */
+  #replacedBy({ id, role, replaces }: Member): NodeId | null {
+    const { members } = this.#current;
+    if (role !== 'standby') return replaces ?? members.find(({ successor }) => successor === id)?.id ?? null;
+    const gone = votersOf(this.#current).filter((voter) => voter.successor === undefined && !this.stays(voter.id));
+    return gone[this.#standbys.findIndex((standby) => standby.id === id)]?.id ?? null;
+  }
+
+  #mustBeReadmitted(id: NodeId): boolean {
+    return id === this.self ? this.needsReadmission !== null : this.#hasOtherStore(id);
+  }
+
+  #hasOtherStore(id: NodeId): boolean {
+    const listed = memberOf(this.#current, id)?.store ?? null;
+    return listed !== null && (this.storeOf(id) ?? listed) !== listed;
+  }
+
+  #mayVote(membership: Membership, id: NodeId): boolean {
+    if (id === this.self && this.lostVote !== null) return false;
+    return mayVote(membership, id, this.storeOf(id));
+  }
+}
+
+function are(count: number): string {
+  return count === 1 ? 'is' : 'are';
+}
+
+function listOf(members: readonly Member[]): string {
+  const ids = members.map(({ id }) => id);
+  return ids.length < 2 ? ids.join('') : `${ids.slice(0, -1).join(', ')} and ${ids.at(-1)}`;
+}

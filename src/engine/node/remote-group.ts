@@ -1,0 +1,186 @@
+// A group that other nodes carry, as a program in this process uses it. Calls go to a carrier. Whatever must be answered without
+// waiting comes from the carrier's last answer.
+import type { InstanceId, Millis } from '../../core/ids.js';
+import { copyOf } from '../../state/copies.js';
+import type { GroupApi, ProgramGroup } from '../api.js';
+import { PaxmeshError } from '../errors.js';
+import { type Carriers, notSelf } from '../fleet/carriers.js';
+import type { Clock } from '../ports.js';
+import type { Calls } from '../services/calls.js';
+import { sleep } from '../sleep.js';
+import type { CheckpointView, GroupStatus, MasterView, MembersView, RetentionView } from '../views.js';
+
+const SERVICE = 'group';
+/** Longest time that a carrier holds back its answer until the group changes. */
+const WAIT_MS_MAX: Millis = 1000;
+const RETRY_MS: Millis = 100;
+
+interface Snapshot {
+  readonly status: GroupStatus;
+  readonly members: MembersView;
+  readonly preferred: string | null;
+  readonly checkpoints: readonly CheckpointView[];
+  readonly retention: RetentionView | null;
+}
+
+type Component = 'proposals' | 'machines' | 'members' | 'master' | 'checkpoints';
+
+interface GroupCall {
+  readonly name: string;
+  /** Null only asks for a snapshot, as soon as there is an instance after `after`. */
+  readonly method: readonly [component: Component, name: string, args: readonly unknown[]] | null;
+  readonly after: InstanceId;
+  readonly waitMs: Millis;
+}
+
+interface GroupAnswer {
+  readonly result: unknown;
+  readonly applied: InstanceId;
+  readonly snapshot: Snapshot | null;
+}
+
+/** Answers the calls of other nodes' programs. */
+export function serveGroups(calls: Calls, find: (name: string) => GroupApi | undefined): void {
+  calls.serve<GroupCall>(SERVICE, async ({ name, method, after, waitMs }): Promise<GroupAnswer> => {
+    const group = find(name);
+    if (group === undefined) throw new PaxmeshError('catching-up', `the group ${name} is moving to other nodes`);
+    const { log, members, master, checkpoints } = group;
+    if (method === null && log.applied <= after) await log.waitUntil(() => log.applied > after, waitMs);
+    const [component, called = '', args = []] = method ?? [];
+    const methods =
+      component && (group[component] as unknown as Record<string, (...args: readonly unknown[]) => unknown>);
+    // The answer of a machine must be copied before the next command changes it.
+    const result = await methods?.[called]?.(...args, ...(component === 'machines' ? [copyOf] : []));
+    if (component === 'proposals' || component === 'machines') return { result, applied: log.applied, snapshot: null };
+    const snapshot: Snapshot = {
+      status: group.status(),
+      members: members.list(),
+      preferred: master.preferred,
+      checkpoints: checkpoints.list(),
+      retention: checkpoints.retention,
+    };
+    return { result, applied: log.applied, snapshot };
+  });
+}
+
+export class RemoteGroup implements ProgramGroup {
+  readonly proposals: ProgramGroup['proposals'];
+  readonly machines: ProgramGroup['machines'];
+  readonly log: ProgramGroup['log'];
+  readonly members: ProgramGroup['members'];
+  readonly master: ProgramGroup['master'];
+  readonly checkpoints: ProgramGroup['checkpoints'];
+  readonly #name: string;
+  readonly #carriers: Carriers;
+  readonly #calls: Calls;
+  readonly #clock: Clock;
+  #last: Snapshot | null = null;
+  #applied: InstanceId = -1;
+  #isRefreshing = false;
+
+  constructor(name: string, carriers: Carriers, calls: Calls, clock: Clock) {
+    this.#name = name;
+    this.#carriers = carriers;
+    this.#calls = calls;
+    this.#clock = clock;
+    const group = this;
+    const remote = <Name extends string>(component: Component, ...names: readonly Name[]) => {
+      const methods = names.map((each) => [each, (...args: unknown[]) => this.#call([component, each, args])]);
+      return Object.fromEntries(methods) as Record<Name, (...args: unknown[]) => Promise<never>>;
+    };
+    const ofMaster = (name: string) => {
+      return async (...args: unknown[]) => notSelf((await this.#call(['master', name, args])) as MasterView);
+    };
+    this.proposals = remote('proposals', 'submit');
+    this.machines = {
+      query: (machine, question, options) => this.#call(['machines', 'query', [machine, question, options]]) as never,
+    };
+    this.log = {
+      get applied() {
+        return group.#applied;
+      },
+      usedAt: () => this.#applied,
+      waitUntil: (holds, waitMs, signal) => this.#waitUntil(holds, waitMs, signal),
+    };
+    this.members = {
+      ...remote('members', 'add', 'update', 'remove', 'replace', 'readmit', 'resize'),
+      move: () => Promise.reject(new PaxmeshError('not-a-member', `this node does not carry the group ${name}`)),
+      list: () => this.#snapshot.members,
+    };
+    this.master = {
+      ...remote('master', 'prefer'),
+      ...{ release: ofMaster('release'), transfer: ofMaster('transfer'), setLease: ofMaster('setLease') },
+      view: () => this.status().master,
+      get preferred() {
+        return group.#snapshot.preferred;
+      },
+    };
+    this.checkpoints = {
+      ...remote('checkpoints', 'take', 'setRetention'),
+      list: () => this.#snapshot.checkpoints,
+      get retention() {
+        const { retention } = group.#snapshot;
+        if (retention !== null) return retention;
+        throw new PaxmeshError('catching-up', `no node with the group ${name} has answered yet`);
+      },
+    };
+  }
+
+  status(): GroupStatus {
+    const { status } = this.#snapshot;
+    return { ...status, master: notSelf(status.master) };
+  }
+
+  /** Each use asks for a newer one. */
+  get #snapshot(): Snapshot {
+    if (!this.#isRefreshing) {
+      this.#isRefreshing = true;
+      void this.#refresh(0).finally(() => {
+        this.#isRefreshing = false;
+      });
+    }
+    if (this.#last !== null) return this.#last;
+    const status = this.#carriers.outline(this.#name);
+    const voters = status.members.filter(({ role }) => role === 'voter').length;
+    const members = { gid: null, version: -1, voters, members: status.members };
+    return { status, members, preferred: null, checkpoints: [], retention: null };
+  }
+
+  async #waitUntil(holds: () => boolean, waitMs: Millis, signal?: AbortSignal): Promise<void> {
+    const until = this.#clock.now() + waitMs;
+    while (!holds() && signal?.aborted !== true && this.#clock.now() < until) {
+      await this.#refresh(Math.min(until - this.#clock.now(), WAIT_MS_MAX));
+    }
+  }
+
+  /** If no carrier answers, the status says so. Calls report why. */
+  async #refresh(waitMs: Millis): Promise<void> {
+    try {
+      await this.#call(null, waitMs);
+    } catch {
+      this.#last = null;
+      await sleep(this.#clock, RETRY_MS);
+    }
+  }
+
+  async #call(method: GroupCall['method'], waitMs = 0): Promise<unknown> {
+    const name = this.#name;
+    const call: GroupCall = { name, method, after: this.#applied, waitMs };
+    const mayWrite = method !== null && method[0] !== 'machines';
+    try {
+      const carrier = await this.#carriers.find(name);
+      const { result, applied, snapshot } = await this.#calls.call<GroupAnswer>(carrier, SERVICE, call, mayWrite);
+      // An answer may have been overtaken.
+      if (snapshot !== null && snapshot.status.applied >= (this.#last?.status.applied ?? -1)) this.#last = snapshot;
+      this.#applied = Math.max(this.#applied, applied);
+      return result;
+    } catch (error) {
+      if (error instanceof PaxmeshError && error.status >= 503) {
+        this.#carriers.forget(name);
+        // After a recovery, the log can be shorter.
+        this.#applied = -1;
+      }
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,199 @@
+// Collects the status of all nodes over the mesh, so that any node can report it. Works while the store is down.
+import type { GroupId, Millis, NodeId } from '../../core/ids.js';
+import { MAIN } from '../../state/system/groups.js';
+import type { RoundLog } from '../group/log/round-log.js';
+import type { Members } from '../group/members.js';
+import type { MemoryBudget } from '../loop/memory-budget.js';
+import type { WorkBudget } from '../loop/work-budget.js';
+import { type ReportMessage, type ReportRequest, readJson } from '../messages.js';
+import type { Clock, Transport } from '../ports.js';
+import type {
+  ClusterNode,
+  GroupStatus,
+  MemberView,
+  NodeReport,
+  ProtocolView,
+  ReadyCheck,
+  RoundView,
+} from '../views.js';
+
+const ANSWER_MS = 1000;
+/** Estimated time to report the status of a group. */
+const REPORT_MICROS = 50;
+
+type Address = Pick<MemberView, 'id' | 'url'>;
+
+interface MemberReport extends Address {
+  readonly report: NodeReport | null;
+}
+
+interface Group {
+  readonly id: GroupId;
+  readonly members: Pick<Members, 'list'>;
+  readonly components: { readonly rounds: RoundLog };
+  status(): GroupStatus;
+  ready(): readonly ReadyCheck[];
+}
+
+export interface ClusterOptions {
+  readonly self: NodeId;
+  readonly version: string;
+  readonly protocol: () => ProtocolView;
+  readonly groups: ReadonlyMap<GroupId, Group>;
+  /** Returns the groups that only other nodes carry, with the members that they should have. */
+  readonly elsewhere: () => Iterable<readonly [GroupId, readonly Address[]]>;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly budget: WorkBudget;
+  readonly eventLoopDelayMs: () => Millis | null;
+  readonly memory: Pick<MemoryBudget, 'stateSize'>;
+  /** Returns the checks that belong to no single group. They are reported with the group `main`. */
+  readonly ready: () => readonly ReadyCheck[];
+  /** See NodeReport. */
+  readonly unlinkedMs: (node: NodeId) => Millis;
+}
+
+export class ClusterStatus {
+  readonly #options: ClusterOptions;
+  readonly #waiting = new Map<number, (json: string | null) => void>();
+  readonly #startedAt: Millis;
+  #requests = 0;
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+    this.#startedAt = options.clock.now();
+  }
+
+  /** Returns every node in a membership. Nodes that do not answer within a second count as unreachable. */
+  async nodes(): Promise<readonly ClusterNode[]> {
+    const nodes = new Map<NodeId, ClusterNode>();
+    const { groups: here, elsewhere, budget } = this.#options;
+    const all = new Map([
+      ...Array.from(here, ([id, { members }]) => [id, members.list().members] as const),
+      ...elsewhere(),
+    ]);
+    const reports: Promise<readonly MemberReport[]>[] = [];
+    for (const [id, members] of all) {
+      if (budget.isOver) await budget.next();
+      budget.spend(REPORT_MICROS * members.length);
+      reports.push(this.reportsOf(id, members));
+    }
+    for (const { id, url, report } of (await Promise.all(reports)).flat()) {
+      const known = nodes.get(id);
+      const groups = [...(known?.groups ?? []), ...(report === null ? [] : [report.group])];
+      const { version = null, uptimeMs = null, eventLoopDelayMs = null, state = null } = report ?? known ?? {};
+      const { protocol = null } = report ?? known ?? {};
+      const reachable = report !== null || known?.reachable === true;
+      nodes.set(id, { id, url, reachable, version, protocol, uptimeMs, eventLoopDelayMs, state, groups });
+    }
+    return [...nodes.values()];
+  }
+
+  /** Returns what the members of a group say about it. It begins with `expected`, whose answers can name others. */
+  async reportsOf(group: GroupId, expected: readonly Address[]): Promise<readonly MemberReport[]> {
+    const ask = (members: Iterable<Address>) =>
+      Promise.all(Array.from(members, (member) => this.#reportOf(member, group)));
+    const first = await ask(expected);
+    const isNew = ({ id }: Address) => expected.every((member) => member.id !== id);
+    const named = first.flatMap(({ id, report }) => {
+      const { members = [] } = report?.group ?? {};
+      return members.some((member) => member.id === id) ? members : [];
+    });
+    if (named.length > 0)
+      return [...first, ...(await ask(new Map(named.filter(isNew).map((each) => [each.id, each])).values()))];
+    const others = await ask(this.#options.groups.get(MAIN)?.members.list().members.filter(isNew) ?? []);
+    return [...first, ...others.filter(({ report }) => report !== null)];
+  }
+
+  /** Returns the members of a group that say that they have had no link to a node for this long. */
+  async membersWithout(node: NodeId, forMs: Millis, name: GroupId): Promise<readonly NodeId[]> {
+    const group = this.#options.groups.get(name);
+    if (group === undefined) return [];
+    const reports = await Promise.all(group.members.list().members.map((member) => this.#reportOf(member, name)));
+    // Older versions do not say it.
+    return reports.filter(({ report }) => (report?.unlinkedMs?.[node] ?? 0) >= forMs).map(({ id }) => id);
+  }
+
+  /** Returns what a node says about a group, which this one might not carry, or null. */
+  async groupAt(node: NodeId, group: GroupId): Promise<NodeReport['group'] | null> {
+    return (await this.#ask<NodeReport>(node, group, null))?.group ?? null;
+  }
+
+  /** Returns the rounds that all nodes have recorded since the numbers in `after`, and updates `after`. */
+  async rounds(name: GroupId, after: Map<NodeId, number>): Promise<readonly RoundView[]> {
+    const group = this.#options.groups.get(name);
+    const members = group?.members.list().members ?? [];
+    const answers = members.map(async ({ id }) => {
+      const rounds = await this.#ask<RoundView[]>(id, name, after.get(id) ?? 0);
+      const last = rounds?.at(-1);
+      // A restarted node counts from the beginning again.
+      if (last !== undefined) after.set(id, last.number);
+      else if (rounds === null) after.delete(id);
+      return rounds ?? [];
+    });
+    return (await Promise.all(answers)).flat();
+  }
+
+  received(from: NodeId, name: GroupId, message: ReportMessage): void {
+    if (message.type === 'report') {
+      this.#waiting.get(message.id)?.(message.json);
+      return;
+    }
+    this.#options.budget.schedule(() => {
+      const group = this.#options.groups.get(name);
+      // Otherwise, the other node would wait for an answer.
+      const json = group === undefined ? '{}' : this.#report(group, message.roundsAfter);
+      this.#send(from, name, { type: 'report', id: message.id, json });
+    }, REPORT_MICROS);
+  }
+
+  async #reportOf({ id, url }: Address, group: GroupId): Promise<MemberReport> {
+    return { id, url, report: await this.#ask<NodeReport>(id, group, null) };
+  }
+
+  /** Returns null if the node does not answer with a report. */
+  async #ask<Report>(to: NodeId, name: GroupId, roundsAfter: number | null): Promise<Report | null> {
+    const { groups, self, transport } = this.#options;
+    const group = groups.get(name);
+    if (to === self) return group === undefined ? null : (JSON.parse(this.#report(group, roundsAfter)) as Report);
+    if (!transport.isConnected(to)) return null;
+    const id = ++this.#requests;
+    const answer = this.#answer(id, ANSWER_MS);
+    this.#send(to, name, { type: 'report-request', id, roundsAfter });
+    const json = await answer;
+    if (json === null) return null;
+    return readJson<Report>(json, (report) => (roundsAfter === null ? 'group' in report : Array.isArray(report)));
+  }
+
+  #answer(id: number, withinMs: Millis): Promise<string | null> {
+    return new Promise((resolve) => {
+      const answer = (json: string | null): void => {
+        timer.cancel();
+        this.#waiting.delete(id);
+        resolve(json);
+      };
+      const timer = this.#options.clock.after(withinMs, () => answer(null));
+      this.#waiting.set(id, answer);
+    });
+  }
+
+  #report(group: Group, roundsAfter: ReportRequest['roundsAfter']): string {
+    if (roundsAfter !== null) return JSON.stringify(group.components.rounds.read(roundsAfter));
+    const { version, protocol, clock, eventLoopDelayMs, memory, ready, unlinkedMs } = this.#options;
+    const report: NodeReport = {
+      version,
+      protocol: protocol(),
+      uptimeMs: Math.floor(clock.now() - this.#startedAt),
+      eventLoopDelayMs: eventLoopDelayMs(),
+      state: memory.stateSize,
+      unlinkedMs: Object.fromEntries(group.members.list().members.map(({ id }) => [id, unlinkedMs(id)])),
+      group: { ...group.status(), checks: [...group.ready(), ...(group.id === MAIN ? ready() : [])] },
+    };
+    return JSON.stringify(report);
+  }
+
+  #send(to: NodeId, group: GroupId, message: ReportMessage): void {
+    this.#options.transport.send(to, group, message);
+    this.#options.transport.flush();
+  }
+}
