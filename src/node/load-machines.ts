@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { register } from 'node:module';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { messageOf } from '../state/format/message-of.js';
 import type { StateMachine } from '../state/state-machine.js';
 import { ConfigError } from './config/parsers.js';
 import { type MachinesOption, machinesOf } from './machines.js';
@@ -34,7 +35,7 @@ export async function loadMachines(
     if (exported.length === 0) throw new Error('it exports no machine');
     return machinesOf(groups, [...new Set(exported)] as MachinesOption);
   } catch (error) {
-    let reason = error instanceof Error ? error.message : String(error);
+    let reason = messageOf(error);
     if ((error as NodeJS.ErrnoException).code === 'ERR_UNKNOWN_FILE_EXTENSION') {
       reason = `Node.js ${process.version} cannot read this type of file; compile it to JavaScript, or use Node.js 24 for TypeScript`;
     }

@@ -1,3 +1,5 @@
+import { messageOf } from '../../state/format/message-of.js';
+
 // Requests of `paxmesh dev` to its nodes.
 const ANSWER_MS = 1000;
 
@@ -28,7 +30,7 @@ export async function whyUnready(url: string): Promise<string | null> {
     const { ok, json } = await ask(`${url}/readyz`);
     return ok ? null : String(json['detail']);
   } catch (error) {
-    return `no answer (${error instanceof Error ? error.message : error})`;
+    return `no answer (${messageOf(error)})`;
   }
 }
 

@@ -5,6 +5,7 @@ import type { Entry } from '../../core/effects.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';
 import { batchTimeMs } from '../../state/format/batch.js';
+import { messageOf } from '../../state/format/message-of.js';
 import { APPLY_AGAIN_MS, APPLY_AGAIN_MS_MAX } from '../limits.js';
 import type { Timer } from '../ports.js';
 import type { GroupComponents } from './group-components.js';
@@ -155,7 +156,7 @@ export class Applier {
       this.#group.fatal(error);
       return;
     }
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     const halted = `the group is halted on this node at instance ${this.applied + 1}: ${reason}`;
     if (halted !== this.#halted) this.#group.trace({ name: 'halted', level: 'error', facts: { reason: halted } });
     this.#halted = halted;

@@ -3,6 +3,7 @@
 // the checkpoint is kept until the peer has installed it.
 import { crc32 } from 'node:zlib';
 import type { Millis, NodeId } from '../../../core/ids.js';
+import { messageOf } from '../../../state/format/message-of.js';
 import { TRANSFER_MS_MAX, TRANSFER_SILENCE_MS_MAX } from '../../limits.js';
 import type { BlockRequest } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
@@ -74,7 +75,7 @@ export class CheckpointSender {
       if (bytes === null) throw new Error(`block ${index} of checkpoint ${name} is missing or damaged`);
       this.#group.loop.send(to, { type: 'block', instance, crc, index, blockCrc: crc32(bytes), bytes });
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       this.#group.trace({ name: 'checkpoint-send-failed', level: 'warn', facts: { reason } });
     } finally {
       transfer.reading--;

@@ -5,6 +5,7 @@ import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
 import { outcomeOf } from '../../../state/execution.js';
 import { readValue } from '../../../state/format/batch.js';
+import { messageOf } from '../../../state/format/message-of.js';
 import { readSections } from '../../../state/format/sections.js';
 import { GroupMetadata } from '../../../state/metadata/group-metadata.js';
 import type { ReplayContext } from '../../../state/replay-context.js';
@@ -171,7 +172,7 @@ export class Shadows {
   /** Drops the shadows, which may have applied an instance in part. */
   #lost(error: unknown): ShadowLost {
     this.#state = null;
-    return new ShadowLost(error instanceof Error ? error.message : String(error), { cause: error });
+    return new ShadowLost(messageOf(error), { cause: error });
   }
 }
 

@@ -6,7 +6,7 @@ import { MASTER } from '../../../state/format/batch.js';
 import { jsonDraft } from '../../../state/state-machine.js';
 import { PaxmeshError } from '../../errors.js';
 import { HANDOVER_MS_MAX, LAG_MAX } from '../../limits.js';
-import { sleep, waitUntil } from '../../sleep.js';
+import { poll, sleep } from '../../sleep.js';
 import type { MasterView, TimeoutOptions } from '../../views.js';
 import type { GroupComponents } from '../group-components.js';
 import type { GroupHealth } from '../guards/group-health.js';
@@ -113,7 +113,7 @@ export class Master {
     const until = clock.now() + (timeoutMs ?? settings.timeoutMs);
     await this.#proposals.submitSystem(MASTER, jsonDraft({ op: 'set-lease', leaseMs }), timeoutMs);
     const isDone = ({ node, leaseMs: present }: MasterView) => node === null || present === leaseMs;
-    await waitUntil(clock, () => isDone(this.view()), until);
+    await poll(clock, () => isDone(this.view()), until);
     return this.view();
   }
 
