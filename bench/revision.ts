@@ -1,6 +1,6 @@
 // Builds another revision of this repository in a directory of its own.
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, symlinkSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from './process.js';
 
@@ -35,9 +35,8 @@ export function buildRevision({ commit, title }: Revision, directory: string): s
   const archive = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 30 });
   execFileSync('tar', ['-x', '-C', root], { input: archive });
   try {
-    const hasOurPackages = ask('diff', '--quiet', commit, '--', 'package-lock.json') !== null;
-    if (hasOurPackages) symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'));
-    else npm(root, 'ci', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund');
+    // Our node_modules would link it to our own packages.
+    npm(root, 'ci', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund');
     npm(root, 'run', 'build');
   } catch (error) {
     const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string };

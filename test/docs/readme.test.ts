@@ -14,11 +14,10 @@ const read = (file: string): string => readFileSync(join(ROOT, file), 'utf8');
 test('the commands of README.md print what it shows, when each block is pasted', () => runPage('README.md'));
 
 test('the documents show the programs of examples as they are', () => {
-  const isIn = (document: string, program: string) =>
-    read(document).includes(`\n${read(`examples/${program}`)}\`\`\`\n`);
-  assert.ok(isIn('README.md', 'fastify.js'));
-  assert.ok(isIn('packages/objects/README.md', 'server.js'));
-  assert.ok(isIn('packages/objects/README.md', 'public/index.html'));
+  const isIn = (document: string, program: string) => read(document).includes(`\n${read(program)}\`\`\`\n`);
+  assert.ok(isIn('README.md', 'examples/fastify.js'));
+  assert.ok(isIn('packages/objects/README.md', 'packages/objects/examples/server.js'));
+  assert.ok(isIn('packages/objects/README.md', 'packages/objects/examples/public/index.html'));
 });
 
 test('the Fastify server of README.md commits what it is sent', async () => {

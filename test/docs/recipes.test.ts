@@ -1,4 +1,4 @@
-// Runs the programs of docs/recipes as their page shows them, on one cluster of three nodes.
+// Runs the programs of docs/recipes and packages/jobs/recipes as their pages show them, on one cluster of three nodes.
 // only in test:all
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
@@ -7,30 +7,37 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 import { Paxmesh } from '../../packages/client/src/index.js';
+import { createPaxmeshBackend } from '../../packages/jobs/src/index.js';
 import { watched } from '../children.js';
 import { Cluster } from '../cluster/cluster.js';
 import { cleanEnvironment, eventually } from '../cluster/node-process.js';
 
 const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
 const { Queue } = withBackend(createPaxmeshBackend);
-const RECIPES = join(ROOT, 'docs/recipes');
+const RECIPES = ['docs/recipes', 'packages/jobs/recipes'].flatMap((folder) =>
+  readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`),
+);
 
 test('the pages show every program as it is, or link to it', () => {
-  const pages = ['examples/README.md', 'packages/jobs/docs/jobs.md', 'docs/other-languages.md'];
+  const pages = [
+    'examples/README.md',
+    'packages/jobs/README.md',
+    'packages/jobs/docs/jobs.md',
+    'docs/other-languages.md',
+  ];
   const text = pages.map((page) => readFileSync(join(ROOT, page), 'utf8')).join('\n');
-  const programs = readdirSync(RECIPES).filter((file) => /\.(?:[jt]s|py)$/.test(file));
+  const programs = RECIPES.filter((file) => /\.(?:[jt]s|py)$/.test(file));
   assert.ok(programs.length > 10);
   const missing = programs.filter((file) => {
-    const program = readFileSync(join(RECIPES, file), 'utf8');
-    const isLinked = text.includes(`recipes/${file})`);
+    const program = readFileSync(join(ROOT, file), 'utf8');
+    const isLinked = text.includes(`recipes/${basename(file)})`);
     return !isLinked && !text.includes(`\`\`\`${file.slice(-2)}\n${program}\`\`\`\n`);
   });
   assert.deepEqual(missing, []);
@@ -72,7 +79,8 @@ describe('the recipes', { concurrency: true }, () => {
     static async of(name: string): Promise<Programs> {
       const programs = new Programs(join(project, name));
       await mkdir(programs.directory);
-      await copyFile(join(ROOT, `dist/docs/recipes/${name}.js`), join(programs.directory, 'program.js'));
+      const source = RECIPES.find((file) => file.endsWith(`/${name}.ts`)) ?? name;
+      await copyFile(join(ROOT, 'dist', source.replace(/ts$/, 'js')), join(programs.directory, 'program.js'));
       return programs;
     }
 

@@ -1,4 +1,4 @@
-// Runs examples/server.js as packages/objects/README.md says: on three servers, one of which is killed.
+// Runs packages/objects/examples/server.js as packages/objects/README.md says: on three servers, one of which is killed.
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,7 +20,10 @@ export async function runSeatsApp(directory: string): Promise<void> {
   const first = await freePorts(3);
   const here = (text: string) => text.replaceAll(/\b300([123])\b/g, (_, place) => String(first + Number(place) - 1));
   mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, 'server.js'), here(readFileSync(join(ROOT, 'examples/server.js'), 'utf8')));
+  writeFileSync(
+    join(directory, 'server.js'),
+    here(readFileSync(join(ROOT, 'packages/objects/examples/server.js'), 'utf8')),
+  );
   const servers: ChildProcess[] = [];
   const printed = new Map<ChildProcess, string>();
   const tickets = (by: readonly ChildProcess[]) =>

@@ -16,7 +16,7 @@ import { freePort } from '../free-port.js';
 
 const ROOT = import.meta.resolve('#package.json');
 const PROGRAM = fileURLToPath(new URL('docs/recipes/shop.py', ROOT));
-const WORKER = fileURLToPath(new URL('dist/docs/recipes/http-worker.js', ROOT));
+const WORKER = fileURLToPath(new URL('dist/packages/jobs/recipes/http-worker.js', ROOT));
 
 test('a shop in Python has a quota, jobs and a lock', async () => {
   const app = await host({}, { forceCloseConnections: true });

@@ -7,11 +7,11 @@ import type { AddressInfo } from 'node:net';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import { createAdapter } from '@paxmesh/adapters/socket.io';
 import type { AttachedNode } from 'paxmesh';
 import { Server, type Socket as ServerSocket } from 'socket.io';
 import { io, type Socket } from 'socket.io-client';
 import { watched } from '../../../test/children.js';
+import { createAdapter } from '../src/socket.io.js';
 import { type Three, threeNodes, until } from './servers.js';
 
 /** Doubles a time limit until the outcome is as expected. A long limit would keep the process running after the test. */

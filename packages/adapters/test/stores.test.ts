@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { RateLimitStore } from '@paxmesh/adapters/express-rate-limit';
-import { SessionStore } from '@paxmesh/adapters/express-session';
-import { KeyvPaxmesh } from '@paxmesh/adapters/keyv';
 import express, { type Express } from 'express';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';
 import { Keyv } from 'keyv';
 import type { AttachedNode } from 'paxmesh';
 import { createTestNode } from 'paxmesh/test';
+import { RateLimitStore } from '../src/express-rate-limit.js';
+import { SessionStore } from '../src/express-session.js';
+import { KeyvPaxmesh } from '../src/keyv.js';
 import { type Three, threeNodes, until } from './servers.js';
 
 declare module 'express-session' {

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { createPaxmeshBackend } from '@paxmesh/jobs';
-import type { JobOptions } from '@paxmesh/objects';
 import { withBackend } from 'bullmq';
 import { createTestNode } from 'paxmesh/test';
 import { PaxmeshError } from '../../../src/engine/errors.js';
 import { scratchDirectory } from '../../../test/scratch.js';
 import { until } from '../../../test/until.js';
+import { createPaxmeshBackend } from '../../jobs/src/index.js';
+import type { JobOptions } from '../src/index.js';
 import { WorkerErrors } from '../src/jobs/job-errors.js';
 import { JobRun, type JobStore } from '../src/jobs/job-run.js';
 

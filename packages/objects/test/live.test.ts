@@ -5,7 +5,6 @@ import { createServer, get, type RequestListener, type Server } from 'node:http'
 import { type AddressInfo, connect } from 'node:net';
 import { after, before, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { changes, live, shared, update } from '@paxmesh/objects';
 import compression from 'compression';
 import express from 'express';
 import Fastify, { type FastifyRequest } from 'fastify';
@@ -13,6 +12,7 @@ import { type AttachedNode, attach, paxmesh } from 'paxmesh';
 import { WebSocket } from 'ws';
 import { ALONE } from '../../../test/embed/hosts.js';
 import { liveAt } from '../../client/src/live.js';
+import { changes, live, shared, update } from '../src/index.js';
 import { MESSAGES, Page, Versions } from '../src/live/live-view.js';
 
 interface Vote {

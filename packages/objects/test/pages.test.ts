@@ -6,11 +6,11 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, test } from 'node:test';
-import { live, shared, update } from '@paxmesh/objects';
 import compression from 'compression';
 import express from 'express';
 import { attach } from 'paxmesh';
 import { openBrowser, openTab } from '../../../test/dashboard/browser.js';
+import { live, shared, update } from '../src/index.js';
 
 /** More than the connections that a browser opens to one server over HTTP/1.1. */
 const TABS = 8;

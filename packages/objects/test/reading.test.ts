@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { shared } from '@paxmesh/objects';
 import { type AttachedNode, attach } from 'paxmesh';
 import { freePorts } from '../../../test/free-port.js';
 import { scratchDirectory } from '../../../test/scratch.js';
+import { shared } from '../src/index.js';
 import { define } from '../src/shared-functions.js';
 
 const stock = shared('stock', { apples: 0 });

@@ -4,11 +4,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 import Fastify from 'fastify';
 import { cluster, paxmesh } from '../../../../src/index.js';
 import { scratchDirectory } from '../../../../test/scratch.js';
+import { createPaxmeshBackend } from '../../src/index.js';
 
 const { Queue, Worker } = withBackend(createPaxmeshBackend);
 const PROGRAM = `

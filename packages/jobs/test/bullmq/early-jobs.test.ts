@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Paxmesh } from '@paxmesh/client';
-import { createPaxmeshBackend, type PaxmeshConnection } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { paxmesh } from 'paxmesh';
@@ -11,6 +10,7 @@ import { pause } from '../../../../test/cluster/node-process.js';
 import { ALONE } from '../../../../test/embed/hosts.js';
 import { until } from '../../../../test/until.js';
 import { connect } from '../../src/bullmq/connection.js';
+import { createPaxmeshBackend, type PaxmeshConnection } from '../../src/index.js';
 
 const { Queue, Worker } = withBackend(createPaxmeshBackend);
 

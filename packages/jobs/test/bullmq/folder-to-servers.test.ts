@@ -6,12 +6,12 @@ import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 import { watched } from '../../../../test/children.js';
 import { CLI, cleanEnvironment, eventually, pause } from '../../../../test/cluster/node-process.js';
 import { freePorts } from '../../../../test/free-port.js';
 import { scratchDirectory } from '../../../../test/scratch.js';
+import { createPaxmeshBackend } from '../../src/index.js';
 
 const { Queue, Worker } = withBackend(createPaxmeshBackend);
 const servers: ChildProcess[] = [];

@@ -5,10 +5,10 @@ import { once } from 'node:events';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 import { watched } from '../../../../test/children.js';
 import { scratchDirectory } from '../../../../test/scratch.js';
+import { createPaxmeshBackend } from '../../src/index.js';
 
 const { Queue, Worker, QueueEvents } = withBackend(createPaxmeshBackend);
 

@@ -6,14 +6,14 @@ import { spawn } from 'node:child_process';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { Queue, withBackend } from 'bullmq';
 import { watched } from '../../../../test/children.js';
 import { Cluster } from '../../../../test/cluster/cluster.js';
 import { eventually } from '../../../../test/cluster/node-process.js';
 import { RedisServer } from '../../../../test/redis-server.js';
+import { createPaxmeshBackend } from '../../src/index.js';
 
-const RECIPES = join(import.meta.dirname, '../../../../docs/recipes');
+const RECIPES = join(import.meta.dirname, '../../recipes');
 
 test('the jobs of the old queue and of the new one are done, and the old schedule ends', async () => {
   const redis = await RedisServer.start();

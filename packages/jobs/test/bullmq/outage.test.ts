@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Paxmesh } from '@paxmesh/client';
-import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 import { Cluster } from '../../../../test/cluster/cluster.js';
 import { eventually, pause } from '../../../../test/cluster/node-process.js';
+import { createPaxmeshBackend } from '../../src/index.js';
 
 const { FlowProducer, Queue, Worker } = withBackend(createPaxmeshBackend);
 let cluster: Cluster;

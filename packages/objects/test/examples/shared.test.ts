@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { watched } from '../children.js';
-import { cleanEnvironment } from '../cluster/node-process.js';
-import { freePort } from '../free-port.js';
-import { scratchDirectory } from '../scratch.js';
+import { watched } from '../../../../test/children.js';
+import { cleanEnvironment } from '../../../../test/cluster/node-process.js';
+import { freePort } from '../../../../test/free-port.js';
+import { scratchDirectory } from '../../../../test/scratch.js';
 
-const EXAMPLES = fileURLToPath(new URL('examples/shared/', import.meta.resolve('#package.json')));
+const EXAMPLES = fileURLToPath(new URL('packages/objects/examples/shared/', import.meta.resolve('#package.json')));
 
 class Program implements AsyncDisposable {
   readonly #url: string;
@@ -66,7 +66,7 @@ class Program implements AsyncDisposable {
   }
 }
 
-describe('the programs in examples/shared', () => {
+describe('the programs in packages/objects/examples/shared', () => {
   test('poll: everybody has one vote', async () => {
     await using poll = await Program.start('poll');
     for (const vote of ['ada/tea', 'bob/tea', 'ada/water']) assert.equal(await poll.ask('POST', `/votes/${vote}`), 204);

@@ -5,11 +5,11 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { watched } from '../children.js';
-import { cleanEnvironment } from '../cluster/node-process.js';
-import { freePort } from '../free-port.js';
-import { scratchDirectory } from '../scratch.js';
-import { until } from '../until.js';
+import { watched } from '../../../test/children.js';
+import { cleanEnvironment } from '../../../test/cluster/node-process.js';
+import { freePort } from '../../../test/free-port.js';
+import { scratchDirectory } from '../../../test/scratch.js';
+import { until } from '../../../test/until.js';
 
 test('the server in packages/adapters/README.md works as it is', async () => {
   const root = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));

@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { cleanEnvironment } from '../cluster/node-process.js';
-import { LOST, openBrowser, openTab } from '../dashboard/browser.js';
-import { freePorts } from '../free-port.js';
-import { scratchDirectory } from '../scratch.js';
+import { cleanEnvironment } from '../../../../test/cluster/node-process.js';
+import { LOST, openBrowser, openTab } from '../../../../test/dashboard/browser.js';
+import { freePorts } from '../../../../test/free-port.js';
+import { scratchDirectory } from '../../../../test/scratch.js';
 
-const EXAMPLE = fileURLToPath(new URL('examples/answer/', import.meta.resolve('#package.json')));
+const EXAMPLE = fileURLToPath(new URL('packages/objects/examples/answer/', import.meta.resolve('#package.json')));
 const QUESTION = 'Can you lose your place?';
 const KILLS = 5;
 // The model must be the made-up one.
