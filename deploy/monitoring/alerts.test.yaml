@@ -231,6 +231,23 @@ tests:
               summary: The state fills 90% of its memory on a. At 100%, only deletes and a few other operations work.
               action: Delete keys or jobs, or give all nodes more memory.
 
+  - name: a store that is almost full raises an alert for each group that keeps values there
+    interval: 15s
+    input_series:
+      - { series: 'paxmesh_store_used_ratio{job="p", instance="a"}', values: 0.81x12 }
+      - { series: 'paxmesh_store_used_ratio{job="p", instance="b"}', values: 0.79x12 }
+      - { series: 'paxmesh_group_kept_bytes{job="p", instance="a", group="main"}', values: 0x12 }
+      - { series: 'paxmesh_group_kept_bytes{job="p", instance="a", group="events"}', values: 3145728x12 }
+      - { series: 'paxmesh_group_kept_bytes{job="p", instance="b", group="events"}', values: 3145728x12 }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: PaxmeshStoreAlmostFull
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, instance: a, group: events }
+            exp_annotations:
+              summary: The store of a is more than 80% full, and group events keeps 3MiB of values. A full store refuses writes.
+              action: Add space, or lower keepBytes in the retention of that group.
+
   - name: clients with wrong tokens raise an alert, and a single one among others does not
     interval: 15s
     input_series:

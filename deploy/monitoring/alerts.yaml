@@ -41,6 +41,16 @@ groups:
         annotations:
           summary: The store of {{ $labels.instance }} does not accept writes.
           action: Read the reason at /readyz of that node.
+      - alert: PaxmeshStoreAlmostFull
+        # Without kept values, a node makes space itself.
+        expr: >-
+          topk by (job, instance) (3, paxmesh_group_kept_bytes > 0)
+          and on (job, instance) paxmesh_store_used_ratio > 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The store of {{ $labels.instance }} is more than 80% full, and group {{ $labels.group }} keeps {{ $value | humanize1024 }}B of values. A full store refuses writes.
+          action: Add space, or lower keepBytes in the retention of that group.
       - alert: PaxmeshStateAlmostFull
         expr: paxmesh_state_bytes / paxmesh_state_bytes_max > 0.8
         for: 1m

@@ -40,6 +40,7 @@ immediately if this node cannot serve anyway.`,
       print(
         `${well.length} ${well.length === 1 ? 'group is' : 'groups are'} healthy: ${well.map(({ group }) => group).join(', ')}`,
       );
+    for (const warning of storeWarnings(well, node)) print(`  ${warning}`);
     for (const status of groups) {
       const { group, gid, lastChosen, applied, halted, master, members, store } = status;
       if (well.some((other) => other.group === group)) continue;
@@ -53,6 +54,7 @@ immediately if this node cannot serve anyway.`,
       );
       for (const member of members) print(memberLine(member) + problemOf(member, group, nodes));
     }
+    for (const line of fullStores(nodes, node.id)) print(line);
     print(stateLine(nodes));
     for (const line of upgradeLines(nodes)) print(line);
   },
@@ -72,6 +74,23 @@ function stateLine(nodes: readonly ClusterNode[]): string {
   const line = `state ${Math.ceil(bytes / MEGABYTE)} of ${Math.floor(bytesMax / MEGABYTE)} MB`;
   if (share < WARNING_SHARE) return line;
   return `${line} on ${id}: delete keys or jobs, or give all nodes more memory`;
+}
+
+/** Returns a line for each other node whose store is filling up. One that is full has a note in the list of members. */
+function fullStores(nodes: readonly ClusterNode[], self: string): readonly string[] {
+  return nodes.flatMap(({ id, groups: [main] }) => {
+    const check = main?.checks.find(({ name }) => name.endsWith('/store'));
+    return id !== self && main?.store.available && check?.ok && check.code !== null
+      ? `node ${id}: ${check.detail}`
+      : [];
+  });
+}
+
+/** Returns each warning of these groups once, because they share a store. Those about the store's settings are no news. */
+function storeWarnings(groups: readonly GroupStatus[], { store }: NodeStatus): readonly string[] {
+  const all = groups.flatMap((group) => group.store.warnings).filter((warning) => !store.warnings.includes(warning));
+  // The free space changes while the groups are asked.
+  return [...new Map(all.map((warning) => [warning.replace(/\d+/g, ''), warning])).values()];
 }
 
 /** Returns whether nothing needs an operator's attention. */

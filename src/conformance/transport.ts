@@ -22,7 +22,7 @@ export interface TransportWorld {
   end(): Promise<void>;
 }
 
-export const CAPABILITIES: PeerCapabilities = { valueBytesMax: 1024 * 1024 };
+export const CAPABILITIES: PeerCapabilities = { valueBytesMax: 1024 * 1024, keepBytes: 1024 ** 3 };
 
 interface Received {
   readonly from: NodeId;

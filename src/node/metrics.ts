@@ -46,6 +46,10 @@ export function addNodeMetrics(
   const { memory } = node;
   metrics.gauge('paxmesh_state_bytes', 'Memory used by the state of all groups', () => memory.stateBytes);
   metrics.gauge('paxmesh_state_bytes_max', 'Memory limit for the state on this node', () => memory.stateBytesMax);
+  metrics.gauge('paxmesh_store_used_ratio', 'Share of the disk or of maxmemory that is in use', () => {
+    const { total, free } = node.main.components.store.space;
+    return Number.isFinite(total) ? 1 - free / total : 0;
+  });
   if (mesh === null) return;
   metrics.add({
     name: 'paxmesh_peer_clock_difference_ratio',

@@ -1,5 +1,6 @@
 // The components of one group, made and connected as in production. The test plays the event loop, the network and the
 // clock.
+
 import type { NodeId } from '../../src/core/ids.js';
 import type { Membership } from '../../src/core/membership.js';
 import { Random } from '../../src/core/random.js';
@@ -7,6 +8,7 @@ import type { Input } from '../../src/core/replica.js';
 import { Group } from '../../src/engine/group/group.js';
 import type { GroupOptions } from '../../src/engine/group/group-options.js';
 import { MasterCounts } from '../../src/engine/group/lease/master-counts.js';
+import { StoreCapacity } from '../../src/engine/group/log/store-capacity.js';
 import type { StoreWrite } from '../../src/engine/log-store.js';
 import type { Duty } from '../../src/engine/loop/deadlines.js';
 import { MemoryBudget, UNLIMITED } from '../../src/engine/loop/memory-budget.js';
@@ -116,6 +118,7 @@ export class TestGroup {
       settings: { leaseMs: 1000, timeoutMs: 1000, valueBytesMax: 100_000, apiPath: '' },
       store: this.store,
       transport,
+      capacity: new StoreCapacity(this.store, options.clock ?? this.clock),
       memory: new MemoryBudget(UNLIMITED, () => true),
       clock: options.clock ?? this.clock,
       loop: {

@@ -14,7 +14,6 @@ import type { ChangeSignal } from './log/change-signal.js';
 import type { GroupClock } from './log/group-clock.js';
 import type { LogCache } from './log/log-cache.js';
 import type { RoundLog } from './log/round-log.js';
-import type { StoreCapacity } from './log/store-capacity.js';
 import type { MemberCapabilities } from './peers/capabilities.js';
 import type { MachineReports } from './peers/machine-reports.js';
 import type { OutcomeReports } from './peers/outcome-reports.js';
@@ -22,7 +21,7 @@ import type { PeerTracker } from './peers/peer-tracker.js';
 
 type Given =
   | ('id' | 'name' | 'self' | 'origin' | 'epoch' | 'settings' | 'store' | 'transport' | 'clock' | 'memory')
-  | ('limits' | 'masterCounts' | 'fatal' | 'guests' | 'invite' | 'placement');
+  | ('capacity' | 'limits' | 'masterCounts' | 'fatal' | 'guests' | 'invite' | 'placement');
 
 export interface GroupComponents extends GroupEvents, Pick<GroupOptions, Given> {
   /**
@@ -39,7 +38,6 @@ export interface GroupComponents extends GroupEvents, Pick<GroupOptions, Given> 
   readonly tracker: PeerTracker;
   readonly capabilities: MemberCapabilities;
   readonly reports: MachineReports;
-  readonly capacity: StoreCapacity;
   readonly rounds: RoundLog;
   readonly outcomeReports: OutcomeReports;
   readonly lease: LeaseKeeper;

@@ -10,6 +10,7 @@ import type { SharedLoop } from '../loop/group-loop.js';
 import type { MemoryBudget } from '../loop/memory-budget.js';
 import type { Clock, PeerAddress, Trace, Transport } from '../ports.js';
 import type { MasterCounts } from './lease/master-counts.js';
+import type { StoreCapacity } from './log/store-capacity.js';
 import type { MachineReports } from './peers/machine-reports.js';
 
 export interface GroupSettings {
@@ -73,6 +74,7 @@ export interface GroupOptions {
   readonly trace: Trace;
   readonly masterCounts: MasterCounts;
   readonly memory: MemoryBudget;
+  readonly capacity: StoreCapacity;
   /** Called when the node must update its links. */
   readonly membersChanged: () => void;
   /** What `main` has agreed on for this group. Null for `main` itself. */

@@ -1,6 +1,7 @@
 // Frees disk space. A segment is deleted once the log needs none of its records. If a few records keep many segments,
 // such as those of an idle group, they are copied to the current segment.
 import type { GroupId, InstanceId } from '../../core/ids.js';
+import type { Space } from '../../engine/log-store.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import type { LogReader } from './log-reader.js';
 import type { Segment } from './segment.js';
@@ -8,6 +9,11 @@ import type { Segment } from './segment.js';
 /** The state of the newest segment continues the one before it, which stays in case that the newest one is damaged. */
 export const SEGMENTS_KEPT = 2;
 const COPY_BYTES = 1024 * 1024;
+/** Groups share segments, so what one has trimmed only becomes free when the records of the others are copied. */
+const WASTE_FACTOR = 2;
+const TIGHT_WASTE_FACTOR = 1.2;
+const TIGHT_SHARE = 1 / 4;
+const TIGHT_BYTES_MAX = 2 * 1024 ** 3;
 
 /** Returns the oldest segment whose records were all trimmed or written again later, or null. */
 export function unneeded(segments: readonly Segment[], state: GroupStates, reader: LogReader): Segment | null {
@@ -19,18 +25,26 @@ export function unneeded(segments: readonly Segment[], state: GroupStates, reade
   return null;
 }
 
-/**
- * Returns the oldest segment if closed segments use more than twice the size of their remaining records plus two
- * segments, otherwise null.
- */
-export function wasteful(segments: readonly Segment[], state: GroupStates, segmentBytes: number): Segment | null {
+/** Returns whether space is worth more than the time to copy records, and still suffices for the copies. */
+export function isTight({ total, free }: Space, segmentBytes: number): boolean {
+  return free < Math.min(total * TIGHT_SHARE, TIGHT_BYTES_MAX) && free > SEGMENTS_KEPT * segmentBytes;
+}
+
+/** Returns the oldest segment if closed segments use much more than their remaining records plus two segments, otherwise null. */
+export function wasteful(
+  segments: readonly Segment[],
+  state: GroupStates,
+  segmentBytes: number,
+  isSpaceTight: boolean,
+): Segment | null {
   const closed = segments.slice(0, -1);
   let [taken, kept] = [0, 0];
   for (const segment of closed) {
     taken += segment.size;
     kept += keptBytes(segment, state);
   }
-  const isWasteful = segments.length > SEGMENTS_KEPT && taken > 2 * kept + 2 * segmentBytes;
+  const factor = isSpaceTight ? TIGHT_WASTE_FACTOR : WASTE_FACTOR;
+  const isWasteful = segments.length > SEGMENTS_KEPT && taken > factor * kept + 2 * segmentBytes;
   return isWasteful ? (closed[0] ?? null) : null;
 }
 

@@ -1,4 +1,4 @@
-// Knows the largest value that each member of a group accepts. A member reports it when it connects.
+// Knows the largest value that each member of a group accepts, and how much log suits its store. A member reports both when it connects.
 import type { NodeId } from '../../../core/ids.js';
 import { quorumOf, votersOf } from '../../../core/membership.js';
 import type { PeerCapabilities } from '../../ports.js';
@@ -29,6 +29,11 @@ export class MemberCapabilities {
     const { version } = this.#tracker.current;
     if (this.#common.version !== version) this.#common = { version, valueBytesMax: this.#majorityLimit() };
     return this.#common.valueBytesMax;
+  }
+
+  /** Returns the smallest default for `keepBytes` that this node or a member that has connected suggests. */
+  keepBytes(own: number): number {
+    return Math.min(own, ...this.#tracker.current.members.map(({ id }) => this.#known.get(id)?.keepBytes ?? own));
   }
 
   #majorityLimit(): number {
