@@ -1,21 +1,17 @@
 // Commits with PhxPaxos, the C++ original, and with Paxmesh: three processes each, values of 100 bytes, and callers in the process of
 // the master. Both sync each write, run on this machine together and take turns.
-//   apt-get install g++ protobuf-compiler libprotobuf-dev libleveldb-dev
-//   git clone https://github.com/Tencent/phxpaxos
-//   node dist/bench/phxpaxos.js phxpaxos [ROUNDS [SECONDS]]       the first run compiles for a minute
-import { type ChildProcess, execFileSync, fork, spawn } from 'node:child_process';
+//   node dist/bench/phxpaxos.js PROGRAM [ROUNDS [SECONDS]]
+// PROGRAM is an executable that runs the nodes of PhxPaxos as bench/phxpaxos.cpp describes.
+import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { basename, dirname, join, resolve } from 'node:path';
+import { mkdirSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { fail, print } from '../scripts/program.js';
-import { cpuMs, freePorts, Processes, ROOT } from './process.js';
+import { cpuMs, freePorts, Processes } from './process.js';
 
-const [, , source, rounds = '3', seconds = '10'] = process.argv;
-const PARTS = ['algorithm', 'checkpoint', 'comm', 'communicate', 'communicate/tcp', 'config', 'logstorage', 'master'];
-const FOLDERS = [...PARTS, 'node', 'sm-base', 'utils'];
+const [, , program, rounds = '3', seconds = '10'] = process.argv;
 const WARM_UP_SECONDS = 3;
 
 export interface Load {
@@ -49,11 +45,11 @@ interface Contestant {
   run(load: Load, seconds: number): Promise<Result>;
 }
 
-if (source === undefined) fail('name a checkout of https://github.com/Tencent/phxpaxos');
-const program = build(resolve(source));
+if (program === undefined) fail('name the program that runs the nodes of PhxPaxos; bench/phxpaxos.cpp describes it');
+if (statSync(program, { throwIfNoEntry: false })?.isFile() !== true) fail(`${program} is not a program`);
 const processes = new Processes();
 try {
-  const contestants = [await original(program), await paxmesh()];
+  const contestants = [await original(resolve(program)), await paxmesh()];
   print(`\n| | ${contestants.map(({ name }) => name).join(' | ')} |\n|---|---|---|`);
   print(`| first master | ${contestants.map(({ startMs }) => `${Math.round(startMs)} ms`).join(' | ')} |`);
   for (const load of LOADS) {
@@ -66,32 +62,6 @@ try {
   }
 } finally {
   await processes.end();
-}
-
-/** Returns the program with the nodes. Nothing in the checkout changes. */
-function build(checkout: string): string {
-  const folder = join(tmpdir(), 'paxmesh-phxpaxos');
-  const built = join(folder, 'phxpaxos');
-  if (existsSync(built)) return built;
-  mkdirSync(folder, { recursive: true });
-  const protos = ['comm/paxos_msg', 'master/master_sm'].map((name) => join(checkout, 'src', `${name}.proto`));
-  for (const proto of protos) {
-    execFileSync('protoc', ['-I', dirname(proto), `--cpp_out=${folder}`, proto], { stdio: 'inherit' });
-  }
-  const messages = protos.map((proto) => join(folder, `${basename(proto, '.proto')}.pb.cc`));
-  const folders = FOLDERS.map((part) => join(checkout, 'src', part));
-  const files = folders.flatMap((each) => readdirSync(each).map((name) => join(each, name)));
-  const sources = files.filter((file) => file.endsWith('.cpp') && !file.includes('/test_'));
-  // A single file takes one minute instead of ten.
-  const all = join(folder, 'all.cc');
-  writeFileSync(all, sources.map((file) => `#include "${file}"\n`).join(''));
-  const includes = [join(checkout, 'include'), folder, ...folders].map((each) => `-I${each}`);
-  const inputs = [all, ...messages, join(ROOT, 'bench/phxpaxos.cpp')];
-  const libraries = ['-lleveldb', '-lprotobuf', '-lpthread'];
-  execFileSync('g++', ['-std=c++11', '-O2', '-w', ...includes, ...inputs, ...libraries, '-o', built], {
-    stdio: 'inherit',
-  });
-  return built;
 }
 
 async function original(path: string): Promise<Contestant> {

@@ -1,6 +1,5 @@
 // Runs BullMQ's own tests with its queues on a node of Paxmesh.
-import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -13,7 +12,7 @@ import { DIFFERENCES } from './differences.js';
 const USAGE = `usage: npm run test:bullmq -- CHECKOUT [WORD…]
 
 Runs the test files of a checkout of BullMQ, or those whose path contains one of the words, on one node. Fails if a test fails that
-packages/jobs/test/bullmq/suite/differences.ts does not list. Installs and builds the checkout first if it has no build.`;
+packages/jobs/test/bullmq/suite/differences.ts does not list. The checkout must be built, and have its dependencies.`;
 
 /** Test files that are not about queues on any backend. */
 const OTHER_FILES: Readonly<Record<string, string>> = {
@@ -38,10 +37,8 @@ const [checkout, ...words] = process.argv.slice(2);
 if (checkout === undefined || checkout.startsWith('-')) fail(USAGE);
 const root = resolve(checkout);
 if (!existsSync(join(root, 'src/classes/queue.ts'))) fail(`${root} is not a checkout of BullMQ`);
-if (!existsSync(join(root, 'dist/cjs/commands'))) {
-  yarn('install', '--frozen-lockfile', '--ignore-engines', '--ignore-scripts', '--non-interactive');
-  yarn('build');
-}
+const missing = ['node_modules/vitest', 'dist/cjs/commands'].find((path) => !existsSync(join(root, path)));
+if (missing !== undefined) fail(`${root} has no ${missing}; name a checkout that is built and has its dependencies`);
 
 const directory = mkdtempSync(join(tmpdir(), 'paxmesh-bullmq-'));
 process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
@@ -101,9 +98,3 @@ for (const test of tests) {
 for (const [files, reason] of Object.entries(OTHER_FILES)) print(`not run: ${files}, which ${reason}`);
 print(`\n${passed} of ${passed + failed} tests passed`);
 process.exit(unknown > 0 || passed === 0 ? 1 : 0);
-
-function yarn(...args: readonly string[]): void {
-  const { packageManager } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const { status } = spawnSync('npx', ['--yes', packageManager, ...args], { cwd: root, stdio: 'inherit' });
-  if (status !== 0) fail(`yarn ${args[0]} failed in ${root}`);
-}
