@@ -5,7 +5,7 @@ import { parseWithCommand, refuse, runCommand } from './run-command.js';
 
 export const once: Command = {
   usage: ['NAME -- COMMAND...'],
-  description: `For cron jobs on several machines: runs COMMAND if no machine has claimed NAME yet, and exits with
+  description: `For cron on several machines: runs COMMAND if no machine has claimed NAME yet, and exits with
 its status. If NAME is already claimed, it exits with 0. A claim lasts 90 days, even if COMMAND
 fails.`,
   options: ADDRESS_OPTIONS,

@@ -12,6 +12,7 @@ import {
 } from '../engine/offline/recover-group.js';
 import { httpOrigin } from '../http/http-origin.js';
 import { nodeAt } from '../node/discovery.js';
+import { warnOfMissingPackages } from '../node/missing-packages.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
 import { createStore } from '../store/open-store.js';
 import { type Command, CommandFailed, parse, print, UsageError } from './command.js';
@@ -67,9 +68,11 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
     const { values } = parse(args, this.options);
     const wanted = wantedIn(values);
     const { node, isCopy } = wanted;
-    const planned = await reading(wanted.from.length > 0 ? wanted.from : [wanted.store], node, (sources) =>
-      plan(sources, wanted),
-    );
+    const planned = await reading(wanted.from.length > 0 ? wanted.from : [wanted.store], node, async (sources) => {
+      const found = await plan(sources, wanted);
+      for (const { source, recovery } of found.groups) await warnOfMissingPackages(source.store, [recovery.group]);
+      return found;
+    });
     if (!isCopy) await checkStopped(planned.groups.map(({ recovery }) => recovery));
     const isDone = (isCopy || values['yes-lose-data'] === true) && planned.groups.length > 0;
     const { groups, missing } = isDone ? await apply(wanted, values['allow-unsafe-store'] === true) : planned;

@@ -73,7 +73,7 @@ function stateLine(nodes: readonly ClusterNode[]): string {
   const { id, bytes, bytesMax, share } = others.reduce((full, each) => (each.share > full.share ? each : full), first);
   const line = `state ${Math.ceil(bytes / MEGABYTE)} of ${Math.floor(bytesMax / MEGABYTE)} MB`;
   if (share < WARNING_SHARE) return line;
-  return `${line} on ${id}: delete keys or jobs, or give all nodes more memory`;
+  return `${line} on ${id}: delete some data, or give all nodes more memory`;
 }
 
 /** Returns a line for each other node whose store is filling up. One that is full has a note in the list of members. */

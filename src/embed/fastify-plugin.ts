@@ -27,9 +27,10 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   const { drainMs, origins } = runtime.config;
   const server = new AppServer(app.server, drainMs, runtime);
   const edge = new NodeEdge(runtime, options.http !== false);
-  app.decorate('paxmesh', new EmbeddedNode(runtime));
   // For an app that is closed before it is ready.
   app.addHook('onClose', () => runtime.close());
+  await runtime.loaded;
+  app.decorate('paxmesh', new EmbeddedNode(runtime));
   const root = rootOf(app);
   const close = root.close.bind(root) as (done?: () => void) => Promise<undefined>;
   // Once Fastify closes, it answers 503 to everything that still arrives.

@@ -94,8 +94,6 @@ export const CONNECTIONS_SHARE = 1 / 8;
 /** Size limit for each kind of cache, over all groups. In a small process it is this share of the memory. */
 export const CACHE_BYTES_MAX = 32 * MEGABYTE;
 export const CACHE_SHARE = 1 / 32;
-/** Share of the state that the events of all queues can use. */
-export const EVENTS_SHARE = 1 / 8;
 
 /**
  * Instances between two checkpoints, or a quarter of those kept if that is less. Limits how much a start has to replay.

@@ -1,4 +1,4 @@
-// How the routes of keys, locks and jobs reach their machines. They take the headers and parameters of
+// How the routes of features reach their machines. They take the headers and parameters of
 // POST proposals.
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../engine/errors.js';

@@ -46,7 +46,7 @@ const STREAMS = ['text/event-stream', 'application/octet-stream'];
 const GROUP_READ_PROBLEMS = [404];
 const CHANGE_PROBLEMS = [400, 404, 503, 504];
 
-/** What reads of keys, locks and jobs have in common. */
+/** What the reads of all features have in common. */
 export const stateRead = { query: ReadQuery, answerHeaders: readHeaders, problems: [400, 404, 503] } as const;
 export const stateWrite = {
   query: WriteQuery,

@@ -4,6 +4,7 @@ import { StoreUnusable } from '../engine/errors.js';
 import { type RestoredGroup, restoreBackup } from '../engine/offline/restore-backup.js';
 import { createStore, type StoreOptions } from '../store/open-store.js';
 import type { Config } from './config/config.js';
+import { warnOfMissingPackages } from './missing-packages.js';
 
 /** `config`: the settings of the node. Throws StoreUnusable, SnapshotDamaged and PaxmeshError. */
 export async function restoreStore(
@@ -17,13 +18,15 @@ export async function restoreStore(
     const found = await store.inspect().catch(() => null);
     if (found?.inUse) throw new StoreUnusable(`the store of ${id} is in use by a running node: stop it first`);
     const { identity } = await store.open();
-    return await restoreBackup(store, backup, {
+    const restored = await restoreBackup(store, backup, {
       self: { id, url: members.find((member) => member.id === id)?.url ?? urlAdvertised },
       storeId: identity,
       others: members.filter((member) => member.id !== id),
       newGid: () => randomBytes(8).toString('hex'),
       nowMs: Date.now(),
     });
+    await warnOfMissingPackages(store, await store.groups());
+    return restored;
   } finally {
     await store.close();
   }

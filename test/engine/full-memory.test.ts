@@ -26,7 +26,7 @@ test('a full state refuses what adds to it, takes everything else, and is open a
   assert.ok(keys > 10 && keys < 20, `${keys} keys of 900 bytes`);
   const { code, status, outcome, retryable, message } = refusal ?? assert.fail('nothing is refused');
   assert.deepEqual([code, status, outcome, retryable], ['state-full', 503, 'none', true]);
-  assert.match(message, /only has room for .*: delete keys or jobs, or give all nodes more memory/);
+  assert.match(message, /only has room for .*: delete some data, or give all nodes more memory/);
   const { ok, code: problem } = node.ready().find(({ name }) => name === 'process/memory') ?? {};
   assert.deepEqual([ok, problem], [true, 'state-full'], 'the node is ready, but the operator is told');
   const { bytes, bytesMax } = node.status().state;

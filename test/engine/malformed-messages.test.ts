@@ -3,12 +3,18 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster } from '../sim/cluster.js';
 
-for (const json of ['{"node":', '{}', 'null']) {
-  test(`a node that reports ${json} counts as unreachable, and the others are shown`, async () => {
+const ANSWERS = {
+  'answers with null': () => null,
+  'answers with empty reports': () => [{}],
+  'answers with a text': () => 'ok',
+  throws: () => assert.fail(),
+  'never answers': () => new Promise(() => {}),
+};
+
+for (const [what, answer] of Object.entries(ANSWERS)) {
+  test(`a node that ${what} counts as unreachable, and the others are shown`, async () => {
     const cluster = await Cluster.start();
-    cluster.onSent = ({ from, message }) => {
-      if (from === 'b' && message.type === 'report') Object.assign(message, { json });
-    };
+    cluster.node('b').calls.serve('status', answer);
     const nodes = await cluster.result(cluster.node('a').cluster.nodes());
     const reachable = nodes.map(({ id, reachable }) => `${id} ${reachable}`);
     assert.deepEqual(reachable, ['a true', 'b false', 'c true']);

@@ -262,7 +262,7 @@ describe('the queues of BullMQ', () => {
   it('can be removed when no memory is left', () => {
     const store = new TableState(FEATURES, {
       groupCacheBytesMax: 0,
-      groupEventBytesMax: Number.POSITIVE_INFINITY,
+      groupStateBytesMax: Number.POSITIVE_INFINITY,
       isExhausted: true,
     });
     feed(store, add([job('a')]));

@@ -1,6 +1,6 @@
+// Requests of `paxmesh dev` to its nodes.
 import { messageOf } from '../../state/format/message-of.js';
 
-// Requests of `paxmesh dev` to its nodes.
 const ANSWER_MS = 1000;
 
 export interface Master {

@@ -1,4 +1,4 @@
-// Keeps the groups on this node whose objects its app reads from memory. `main` lists the node as a reader of each, which makes
+// Keeps the groups on this node whose state its app reads from memory. `main` lists the node as a reader of each, which makes
 // it an observer whenever it has no other place, so the group stays here without a gap when it moves.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { GROUPS } from '../../state/format/batch.js';

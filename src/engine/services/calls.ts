@@ -1,7 +1,7 @@
 // Calls of services on other nodes. Each has its own tunnel, which begins with the arguments in one direction and with the result
 // in the other. Both are copied as `structuredClone` does. Peers are trusted, as in Paxos.
 import { deserialize, serialize } from 'node:v8';
-import type { NodeId } from '../../core/ids.js';
+import type { Millis, NodeId } from '../../core/ids.js';
 import { type ErrorCode, type ErrorExtras, PaxmeshError } from '../errors.js';
 import type { Clock, Transport } from '../ports.js';
 import { type Tunnel, Tunnels } from './tunnels.js';
@@ -23,9 +23,11 @@ type Service<Args = never> = (args: Args, tunnel: Tunnel) => unknown;
 
 export class Calls {
   readonly tunnels: Tunnels;
+  readonly #clock: Clock;
   readonly #services = new Map<string, Service>();
 
   constructor(transport: Transport, clock: Clock) {
+    this.#clock = clock;
     this.tunnels = new Tunnels(transport, clock, (tunnel) => void this.#accept(tunnel));
   }
 
@@ -56,10 +58,20 @@ export class Calls {
     return tunnel;
   }
 
-  /** Returns the result of the service, or throws its error. `mayWrite`: see `connectionLost`. */
-  async call<Result>(to: NodeId, service: string, args: unknown, mayWrite: boolean): Promise<Result> {
+  /** Returns the result of the service, or throws its error. `mayWrite`: see `connectionLost`, which it also throws after `withinMs`. */
+  async call<Result>(
+    to: NodeId,
+    service: string,
+    args: unknown,
+    mayWrite: boolean,
+    withinMs?: Millis,
+  ): Promise<Result> {
     const tunnel = this.open(to, service, args);
-    return resultIn<Result>(tunnel, to, mayWrite).finally(() => tunnel.destroy());
+    const timer = withinMs === undefined ? null : this.#clock.after(withinMs, () => tunnel.destroy());
+    return resultIn<Result>(tunnel, to, mayWrite).finally(() => {
+      timer?.cancel();
+      tunnel.destroy();
+    });
   }
 
   async #accept(tunnel: Tunnel): Promise<void> {

@@ -5,8 +5,7 @@ import type { RoundLog } from '../group/log/round-log.js';
 import type { Members } from '../group/members.js';
 import type { MemoryBudget } from '../loop/memory-budget.js';
 import type { WorkBudget } from '../loop/work-budget.js';
-import { type ReportMessage, type ReportRequest, readJson } from '../messages.js';
-import type { Clock, Transport } from '../ports.js';
+import type { Clock } from '../ports.js';
 import type {
   ClusterNode,
   GroupStatus,
@@ -16,12 +15,18 @@ import type {
   ReadyCheck,
   RoundView,
 } from '../views.js';
+import type { Calls } from './calls.js';
 
+const SERVICE = 'status';
 const ANSWER_MS = 1000;
 /** Estimated time to report the status of a group. */
 const REPORT_MICROS = 50;
 
 type Address = Pick<MemberView, 'id' | 'url'>;
+
+/** `roundsAfter`: the last round that the caller knows, or null to ask for the view of the group. */
+type Question = readonly [group: GroupId, roundsAfter: number | null];
+type Report = NodeReport | readonly RoundView[] | null;
 
 interface MemberReport extends Address {
   readonly report: NodeReport | null;
@@ -42,7 +47,7 @@ export interface ClusterOptions {
   readonly groups: ReadonlyMap<GroupId, Group>;
   /** Returns the groups that only other nodes carry, with the members that they should have. */
   readonly elsewhere: () => Iterable<readonly [GroupId, readonly Address[]]>;
-  readonly transport: Transport;
+  readonly calls: Calls;
   readonly clock: Clock;
   readonly budget: WorkBudget;
   readonly eventLoopDelayMs: () => Millis | null;
@@ -55,13 +60,17 @@ export interface ClusterOptions {
 
 export class ClusterStatus {
   readonly #options: ClusterOptions;
-  readonly #waiting = new Map<number, (json: string | null) => void>();
+  /** The questions of this turn, by node. They share one call, because a tunnel for each of many groups would cost too much. */
+  readonly #unsent = new Map<
+    NodeId,
+    { readonly questions: Question[]; readonly reports: Promise<readonly Report[]> }
+  >();
   readonly #startedAt: Millis;
-  #requests = 0;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.#startedAt = options.clock.now();
+    options.calls.serve<readonly Question[]>(SERVICE, (questions) => this.#answer(questions));
   }
 
   /** Returns every node in a membership. Nodes that do not answer within a second count as unreachable. */
@@ -134,53 +143,54 @@ export class ClusterStatus {
     return (await Promise.all(answers)).flat();
   }
 
-  received(from: NodeId, name: GroupId, message: ReportMessage): void {
-    if (message.type === 'report') {
-      this.#waiting.get(message.id)?.(message.json);
-      return;
-    }
-    this.#options.budget.schedule(() => {
-      const group = this.#options.groups.get(name);
-      // Otherwise, the other node would wait for an answer.
-      const json = group === undefined ? '{}' : this.#report(group, message.roundsAfter);
-      this.#send(from, name, { type: 'report', id: message.id, json });
-    }, REPORT_MICROS);
-  }
-
   async #reportOf({ id, url }: Address, group: GroupId): Promise<MemberReport> {
     return { id, url, report: await this.#ask<NodeReport>(id, group, null) };
   }
 
   /** Returns null if the node does not answer with a report. */
-  async #ask<Report>(to: NodeId, name: GroupId, roundsAfter: number | null): Promise<Report | null> {
-    const { groups, self, transport } = this.#options;
-    const group = groups.get(name);
-    if (to === self) return group === undefined ? null : (JSON.parse(this.#report(group, roundsAfter)) as Report);
-    if (!transport.isConnected(to)) return null;
-    const id = ++this.#requests;
-    const answer = this.#answer(id, ANSWER_MS);
-    this.#send(to, name, { type: 'report-request', id, roundsAfter });
-    const json = await answer;
-    if (json === null) return null;
-    return readJson<Report>(json, (report) => (roundsAfter === null ? 'group' in report : Array.isArray(report)));
+  async #ask<Wanted extends Report>(to: NodeId, ...question: Question): Promise<Wanted | null> {
+    if (to === this.#options.self) return this.#report(question) as Wanted;
+    let call = this.#unsent.get(to);
+    if (call === undefined) {
+      const questions: Question[] = [];
+      call = { questions, reports: this.#call(to, questions) };
+      this.#unsent.set(to, call);
+    }
+    const place = call.questions.push(question) - 1;
+    const report = (await call.reports)[place];
+    const isWanted = question[1] === null ? 'group' in Object(report) : Array.isArray(report);
+    return isWanted ? (report as Wanted) : null;
   }
 
-  #answer(id: number, withinMs: Millis): Promise<string | null> {
-    return new Promise((resolve) => {
-      const answer = (json: string | null): void => {
-        timer.cancel();
-        this.#waiting.delete(id);
-        resolve(json);
-      };
-      const timer = this.#options.clock.after(withinMs, () => answer(null));
-      this.#waiting.set(id, answer);
-    });
+  async #call(to: NodeId, questions: readonly Question[]): Promise<readonly Report[]> {
+    const { calls, clock } = this.#options;
+    await new Promise<void>((resolve) => clock.defer(resolve));
+    this.#unsent.delete(to);
+    try {
+      return (await calls.call<readonly Report[] | null>(to, SERVICE, questions, false, ANSWER_MS)) ?? [];
+    } catch {
+      // The node counts as unreachable, whatever the reason.
+      return [];
+    }
   }
 
-  #report(group: Group, roundsAfter: ReportRequest['roundsAfter']): string {
-    if (roundsAfter !== null) return JSON.stringify(group.components.rounds.read(roundsAfter));
+  async #answer(questions: readonly Question[]): Promise<readonly Report[]> {
+    const { budget } = this.#options;
+    const reports: Report[] = [];
+    for (const question of questions) {
+      if (budget.isOver) await budget.next();
+      budget.spend(REPORT_MICROS);
+      reports.push(this.#report(question));
+    }
+    return reports;
+  }
+
+  #report([id, roundsAfter]: Question): Report {
+    const group = this.#options.groups.get(id);
+    if (group === undefined) return null;
+    if (roundsAfter !== null) return group.components.rounds.read(roundsAfter);
     const { version, protocol, clock, eventLoopDelayMs, memory, ready, unlinkedMs } = this.#options;
-    const report: NodeReport = {
+    return {
       version,
       protocol: protocol(),
       uptimeMs: Math.floor(clock.now() - this.#startedAt),
@@ -189,11 +199,5 @@ export class ClusterStatus {
       unlinkedMs: Object.fromEntries(group.members.list().members.map(({ id }) => [id, unlinkedMs(id)])),
       group: { ...group.status(), checks: [...group.ready(), ...(group.id === MAIN ? ready() : [])] },
     };
-    return JSON.stringify(report);
-  }
-
-  #send(to: NodeId, group: GroupId, message: ReportMessage): void {
-    this.#options.transport.send(to, group, message);
-    this.#options.transport.flush();
   }
 }

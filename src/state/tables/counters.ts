@@ -1,64 +1,55 @@
-// The counters of all features in one row, because most commands change several of them.
+// Counters share one row, because most commands change several of them.
 import { RowFormat } from './row-format.js';
-import { Table } from './table.js';
+import { Table, type TableOptions } from './table.js';
 import type { Tables } from './tables.js';
 
+/** The counters that all features can use. */
 export interface GroupNumbers {
   /** The last fence. Fences increase over all locks. */
   readonly fence: number;
-  /** Increases with each position: of a request in a line, a job in its queue, or an event. */
+  /** Increases with each request that joins a line. */
   readonly place: number;
-  /** Number of the last added job. */
-  readonly job: number;
-  /** Number of the last family of jobs. */
-  readonly family: number;
-  /** Time of the last event, by the app's clock. */
-  readonly eventMs: number;
   /** Suffix of each ETag. Empty unless the group has continued from the state of another one. */
   readonly history: string;
 }
 
-type Counter = 'fence' | 'place' | 'job' | 'family';
+type CountersTable<Row extends object> = Pick<TableOptions<Row>, 'kind' | 'format' | 'blank'>;
+type Counter<Row> = { [Name in keyof Row]: Row[Name] extends number ? Name : never }[keyof Row];
 
-const NONE: GroupNumbers = { fence: 0, place: 0, job: 0, family: 0, eventMs: 0, history: '' };
-export const NUMBERS_FORMAT = new RowFormat<GroupNumbers>({
-  fence: null,
-  place: null,
-  job: null,
-  family: null,
-  eventMs: null,
-  history: null,
-});
+export const NUMBERS: CountersTable<GroupNumbers> = {
+  kind: 'numbers',
+  format: new RowFormat<GroupNumbers>({ fence: null, place: null, history: null }),
+  blank: { fence: 0, place: 0, history: '' },
+};
 const NAME = 'group';
 
-export class Counters {
-  readonly table: Table<GroupNumbers>;
+export class Counters<Row extends object = GroupNumbers> {
+  readonly #table: Table<Row>;
   /** The present row. */
-  row = NONE;
+  row: Row;
 
-  constructor(tables: Tables) {
-    this.table = new Table<GroupNumbers>(tables, {
-      kind: 'numbers',
-      format: NUMBERS_FORMAT,
-      blank: NONE,
-      moved: (_, next = NONE) => {
+  constructor(tables: Tables, options: CountersTable<Row>) {
+    this.row = options.blank;
+    this.#table = new Table<Row>(tables, {
+      ...options,
+      moved: (_, next = options.blank) => {
         this.row = next;
       },
     });
   }
 
-  next(counter: Counter): number {
-    const number = this.row[counter] + 1;
-    this.change({ [counter]: number });
+  next(counter: Counter<Row>): number {
+    const number = (this.row[counter] as number) + 1;
+    this.change({ [counter]: number } as Partial<Row>);
     return number;
   }
 
-  change(changes: Partial<GroupNumbers>): void {
-    this.table.change(NAME, changes);
+  change(changes: Partial<Row>): void {
+    this.#table.change(NAME, changes);
   }
 
   /** Changes numbers for good, outside of commands. */
-  replace(changes: Partial<GroupNumbers>): void {
-    this.table.replace(NAME, { ...this.row, ...changes });
+  replace(changes: Partial<Row>): void {
+    this.#table.replace(NAME, { ...this.row, ...changes });
   }
 }

@@ -1,6 +1,6 @@
-import { EVENTS_SHARE, type FeatureDocuments } from 'paxmesh/feature';
+import type { FeatureDocuments } from 'paxmesh/feature';
 import { OPTIONS_CHARACTERS_MAX } from '../state/commands.js';
-import { EVENTS_MAX } from '../state/moves.js';
+import { EVENTS_MAX, EVENTS_SHARE } from '../state/moves.js';
 
 const jobData = { to: 'ada@example.com' };
 const nextAt = '2026-12-24T02:00:00.000Z';

@@ -1,12 +1,5 @@
-import {
-  bytesOfText,
-  type Counters,
-  type MemberFormat,
-  RowFormat,
-  SortedList,
-  Table,
-  type Tables,
-} from 'paxmesh/feature';
+import { bytesOfText, type MemberFormat, RowFormat, SortedList, Table, type Tables } from 'paxmesh/feature';
+import type { JobCounters } from './counters.js';
 
 /**
  * The events of a command in one queue with the same time. They share a row, because a command that adds 1,000 jobs has
@@ -72,13 +65,13 @@ export class Events {
   /** Number of events. */
   size = 0;
   readonly #tables: Tables;
-  readonly #numbers: Counters;
+  readonly #numbers: JobCounters;
   readonly #all: AllEvents;
   readonly #inOrder = sorted();
   /** The command that has added the last row (Tables.command). */
   #command = 0;
 
-  constructor(tables: Tables, numbers: Counters, owner: string, all: AllEvents, touched: () => void) {
+  constructor(tables: Tables, numbers: JobCounters, owner: string, all: AllEvents, touched: () => void) {
     this.#tables = tables;
     this.#numbers = numbers;
     this.#all = all;
@@ -162,7 +155,7 @@ function sorted(): SortedList<EventRow> {
   return new SortedList((one, other) => one.number - other.number);
 }
 
-/** Later events of the group have higher numbers, because each takes one from the group's places. */
+/** Later events of the group have higher numbers, because each takes the next place. */
 function numberOf({ number, removed }: EventRow, index: number): number {
   return number + removed + index;
 }

@@ -1,6 +1,7 @@
 // Commands of an update that had no time for all of them. They are stored with it, and the engine runs them next.
-import { type Counters, RowFormat, SortedList, Table, type Tables } from 'paxmesh/feature';
+import { RowFormat, SortedList, Table, type Tables } from 'paxmesh/feature';
 import { type Command, readCommand } from './commands.js';
+import type { JobCounters } from './counters.js';
 
 interface Later {
   readonly place: number;
@@ -13,10 +14,10 @@ export const LATER_FORMAT = new RowFormat<Later>({ place: null, command: null })
 
 export class LaterCommands {
   readonly table: Table<Later>;
-  readonly #numbers: Counters;
+  readonly #numbers: JobCounters;
   readonly #inOrder = new SortedList<Later>((one, other) => one.place - other.place);
 
-  constructor(tables: Tables, numbers: Counters) {
+  constructor(tables: Tables, numbers: JobCounters) {
     this.#numbers = numbers;
     this.table = new Table<Later>(tables, {
       kind: 'later',

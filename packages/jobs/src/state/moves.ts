@@ -21,6 +21,8 @@ type Changes = Partial<Omit<JobOf, 'queue' | 'id' | 'number'>>;
 const PROMOTED_MAX = 1000;
 /** Default of BullMQ's `maxLen`, and its highest value. The memory for events is limited for all queues together. */
 export const EVENTS_MAX = 10_000;
+/** Share of the state that the events of all queues can use. */
+export const EVENTS_SHARE = 1 / 8;
 /** The limit is checked after this many new events. */
 const EVENTS_SPARE = 64;
 

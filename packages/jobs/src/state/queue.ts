@@ -1,6 +1,5 @@
 // A BullMQ queue: its jobs, sorted by state.
 import {
-  type Counters,
   type Holders,
   type MemberFormat,
   type Millis,
@@ -10,6 +9,7 @@ import {
   Table,
   type Tables,
 } from 'paxmesh/feature';
+import type { JobCounters } from './counters.js';
 import { type AllEvents, Events } from './events.js';
 import {
   changed,
@@ -201,7 +201,7 @@ export class Queue {
   readonly schedulers: Table<Scheduler>;
   readonly schedulerTimes = sorted<Scheduler>(({ nextMillis }) => nextMillis);
 
-  constructor(key: string, tables: Tables, numbers: Counters, listener: QueueListener) {
+  constructor(key: string, tables: Tables, numbers: JobCounters, listener: QueueListener) {
     this.key = key;
     this.#listener = listener;
     const touched = () => listener.touched(this);

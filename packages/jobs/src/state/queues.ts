@@ -1,5 +1,6 @@
 // All queues of a group, and the families of their jobs.
-import { Counters, compareKeys, Holders, type Millis, RowFormat, SortedList, Table, Tables } from 'paxmesh/feature';
+import { compareKeys, Holders, type Millis, RowFormat, SortedList, Table, Tables } from 'paxmesh/feature';
+import { JobCounters } from './counters.js';
 import { AllEvents } from './events.js';
 import { HEAD_FORMAT, type Head, type Job, NO_HEAD, Queue, type QueueListener } from './queue.js';
 
@@ -59,7 +60,7 @@ export const ABANDONED_FORMAT = new RowFormat<Abandoned>({ family: null });
 
 export class Queues implements QueueListener {
   readonly tables: Tables;
-  readonly numbers: Counters;
+  readonly numbers: JobCounters;
   readonly holders: Holders;
   /** The queues that exist, by key. */
   readonly heads: Table<Head>;
@@ -81,7 +82,7 @@ export class Queues implements QueueListener {
   #changeCount = 0;
   #forgotten = 0;
 
-  constructor(tables: Tables, numbers: Counters, holders: Holders) {
+  constructor(tables: Tables, numbers: JobCounters, holders: Holders) {
     this.holders = holders;
     this.tables = tables;
     this.numbers = numbers;
@@ -159,7 +160,7 @@ export class Queues implements QueueListener {
    */
   empty(key: string): Queue {
     const tables: Tables = new Tables(() => undefined);
-    return new Queues(tables, new Counters(tables), new Holders(new Set())).at(key);
+    return new Queues(tables, new JobCounters(tables), new Holders(new Set())).at(key);
   }
 
   /** Removes an empty queue. */
