@@ -1,4 +1,5 @@
 // Lets the pages of the configured origins use the API.
+import type { FastifyInstance } from 'fastify';
 import fp from 'fastify-plugin';
 import type { AccessSettings } from '../src/http/access.js';
 
@@ -18,17 +19,19 @@ const READABLE = [
 ];
 const PREFLIGHT_SECONDS = 600;
 
+export async function allowOrigins(app: FastifyInstance, origins: readonly string[]): Promise<void> {
+  if (origins.length === 0) return;
+  await app.register(import('@fastify/cors'), {
+    origin: [...origins],
+    methods: ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE'],
+    exposedHeaders: READABLE,
+    maxAge: PREFLIGHT_SECONDS,
+    // Any other OPTIONS request would get an error that is no problem document.
+    strictPreflight: false,
+  });
+}
+
 export default fp<{ readonly config: Partial<Pick<AccessSettings, 'origins'>> }>(
-  async (app, { config: { origins = [] } }) => {
-    if (origins.length === 0) return;
-    await app.register(import('@fastify/cors'), {
-      origin: [...origins],
-      methods: ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE'],
-      exposedHeaders: READABLE,
-      maxAge: PREFLIGHT_SECONDS,
-      // Any other OPTIONS request would get an error that is no problem document.
-      strictPreflight: false,
-    });
-  },
+  (app, { config: { origins = [] } }) => allowOrigins(app, origins),
   { name: 'cors', dependencies: ['response-headers'] },
 );

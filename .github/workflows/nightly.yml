@@ -25,6 +25,10 @@ jobs:
             run: npm run chaos -- --seed $SEED --minutes 30 --store redis
           - name: chaos on three machines
             run: npm run chaos -- --seed $SEED --minutes 60 --namespaces
+          - name: chaos in a pool
+            run: npm run chaos:pool -- --seed $SEED --minutes 30 --namespaces
+          - name: deploys of a pool
+            run: npm run chaos:pool -- --seed $SEED --minutes 10 --namespaces --only-deploys
           - name: tests on a busy machine
             run: npm run test:busy
           - name: release in Node.js 20
@@ -63,3 +67,37 @@ jobs:
             output.txt
             /tmp/paxmesh-*
           retention-days: 90
+
+  # The servers that docs/operations/redis.md names. .ci/run only has Debian's Redis 7.
+  stores:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { program: redis-server, version: 7 }
+          - { program: redis-server, version: 8 }
+          - { program: valkey-server, version: 8, backport: true }
+          - { program: valkey-server, version: 9 }
+    name: store on ${{ matrix.program }} ${{ matrix.version }}
+    runs-on: ubuntu-latest
+    container: node:24-bookworm
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: apt-get update && apt-get install -y --no-install-recommends redis-tools
+      - if: ${{ !matrix.backport }}
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-root-path: /opt/mamba
+          environment-name: store
+          create-args: -c conda-forge ${{ matrix.program }}=${{ matrix.version }}
+          init-shell: none
+      # conda-forge has no Valkey 8.
+      - if: ${{ matrix.backport }}
+        run: |
+          sed -i 's/bookworm-updates/& bookworm-backports/' /etc/apt/sources.list.d/debian.sources
+          apt-get update && apt-get install -y --no-install-recommends -t bookworm-backports valkey-server
+      - run: npm ci && npm run build
+      - run: $REDIS_SERVER --version | grep ' v=${{ matrix.version }}\.' && node dist/scripts/test.js --no-skips store/redis cluster/redis cluster/fenced cluster/pool
+        env:
+          REDIS_SERVER: ${{ matrix.backport && '/usr/bin' || '/opt/mamba/envs/store/bin' }}/${{ matrix.program }}

@@ -22,7 +22,7 @@ const MAKE_DEVICE = `
 
 /** 198.18.0.0/16 is reserved for tests. Runs at the same time get different parts of it, unless their ids collide. */
 const SUBNET = `198.18.${process.pid % 256}`;
-const CLIENTS = `${SUBNET}.254`;
+export const CLIENTS = `${SUBNET}.254`;
 
 interface Machine {
   readonly address: string;

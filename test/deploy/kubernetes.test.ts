@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { StatefulSet } from 'kubernetes-types/apps/v1.js';
+import type { Deployment, StatefulSet } from 'kubernetes-types/apps/v1.js';
 import { parseAllDocuments } from 'yaml';
 import { loadConfig } from '../../src/node/config/config.js';
 
@@ -16,7 +16,10 @@ interface Manifest {
   readonly kind: string;
 }
 
-const manifests = parseAllDocuments(readFileSync(join(ROOT, 'deploy/kubernetes.yaml'), 'utf8')).map((document) => {
+const texts = ['kubernetes.yaml', 'kubernetes.pool.yaml'].map((file) =>
+  readFileSync(join(ROOT, 'deploy', file), 'utf8'),
+);
+const manifests = parseAllDocuments(texts.join('---\n')).map((document) => {
   assert.deepEqual(document.errors, []);
   return document.toJS() as Manifest;
 });
@@ -58,4 +61,17 @@ test('a node accepts the settings of each pod, and is one of the members', () =>
     assert.equal(node, name);
     assert.equal(members.find(({ id }) => id === name)?.url, urlAdvertised);
   }
+});
+
+test('the pods of the Deployment are a pool, with a pod for each node', () => {
+  const { spec } = manifests.find(({ kind }) => kind === 'Deployment') as Deployment;
+  const [container] = spec?.template.spec?.containers ?? [];
+  const { pool } = loadConfig({
+    ...Object.fromEntries((container?.env ?? []).map(({ name, value }) => [name, value])),
+    PORT: '7001',
+    PAXMESH_STORE: 'redis://redis-1,redis://redis-2,redis://redis-3',
+    PAXMESH_CLUSTER_SECRET: 'a-secret-of-the-test',
+    PAXMESH_TOKENS: 'ops:admin:a-token-of-the-test',
+  });
+  assert.equal(pool?.stores.size, spec?.replicas);
 });

@@ -1,0 +1,140 @@
+// What clients and operators get from any process of a pool, with or without a node.
+// only in test:all
+// needs: redis-server
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { WebSocket } from 'ws';
+import { freePorts } from '../free-port.js';
+import { post } from './load.js';
+import { CLI, cleanEnvironment, eventually } from './node-process.js';
+import { feedOf, poolOf } from './pool.js';
+
+const ORIGIN = 'https://shop.example';
+const JSON_BODY = { 'content-type': 'application/json' };
+
+test('a process without a node keeps to tokens and their limits, and has metrics', async (t) => {
+  const pool = await poolOf(t, 1);
+  const settings = { PAXMESH_TOKENS: 'app:read:secret', PAXMESH_QUOTA_PER_MINUTE: '2', PAXMESH_CONNECTIONS_MAX: '20' };
+  await pool.start(1, settings);
+  const [{ url } = assert.fail()] = await pool.start(1, settings);
+  const statusOf = async (method: string, token: string) =>
+    (await fetch(`${url}/v1/groups/main`, { method, headers: { authorization: `Bearer ${token}` } })).status;
+  assert.deepEqual([await statusOf('GET', 'wrong'), await statusOf('DELETE', 'secret')], [401, 403]);
+  await eventually('the quota is used up', async () => (await statusOf('GET', 'secret')) === 429);
+  const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/streams`);
+  const [, refusal] = await once(socket, 'unexpected-response');
+  assert.equal(JSON.parse(await text(refusal)).code, 'unauthenticated');
+
+  const idle = Array.from({ length: 30 }, () => connect(Number(new URL(url).port), '127.0.0.1').resume());
+  t.after(() => idle.map((each) => each.destroy()));
+  await Promise.all(idle.map((each) => once(each, 'connect')));
+  await eventually('idle connections make way', async () => {
+    await statusOf('GET', 'wrong').catch(() => null);
+    return idle.filter(({ destroyed }) => destroyed).length >= 10;
+  });
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  for (const line of [/^paxmesh_pool_holder{node="a"} 0$/m, /^paxmesh_pool_passed_requests_total{status="403"} 1$/m])
+    assert.match(metrics, line);
+  const documented = readFileSync('docs/operations/without-disks.md', 'utf8').match(/paxmesh_\w+/g) ?? [];
+  for (const name of [...documented, 'process_cpu_seconds_total']) assert.ok(metrics.includes(`# TYPE ${name} `), name);
+});
+
+test('feeds that are passed on end with a reason, and web pages can read why no node answers', async (t) => {
+  const pool = await poolOf(t, 1);
+  const [holder = assert.fail()] = await pool.start(1);
+  const [leaving = assert.fail(), staying = assert.fail()] = await pool.start(2, {
+    PAXMESH_ORIGINS: ORIGIN,
+    PAXMESH_TIMEOUT_MS: '100',
+  });
+  const feeds = await Promise.all([feedOf(leaving), feedOf(staying)]);
+  await leaving.stop();
+  await pool.servers[0]?.kill();
+  await holder.kill();
+  assert.deepEqual(await Promise.all(feeds.map(({ closed }) => closed)), [1001, 1013]);
+  const ask = async (method: string) => {
+    const { status, headers } = await fetch(`${staying.url}/v1/groups/main/proposals`, {
+      method,
+      headers: { origin: ORIGIN },
+    });
+    return [status, headers.get('access-control-allow-origin')];
+  };
+  assert.deepEqual(await ask('OPTIONS'), [204, ORIGIN]);
+  assert.deepEqual(await ask('POST'), [503, ORIGIN]);
+});
+
+test('a process without a node drops the requests that arrived during a long pause', async (t) => {
+  const pool = await poolOf(t, 1);
+  await pool.start(1);
+  const jump = "process.on('SIGUSR2',()=>{const{now}=Date;Date.now=()=>now()+1e5;console.error('woken')})";
+  const [spare = assert.fail()] = await pool.start(1, { NODE_OPTIONS: `--import="data:text/javascript,${jump}"` });
+  const socket = connect(Number(new URL(spare.url).port), '127.0.0.1').on('error', () => socket.destroy());
+  socket.write('GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n');
+  await once(socket, 'data');
+  spare.signal('SIGUSR2');
+  await eventually('its clock has jumped', () => spare.stderr.includes('woken'));
+  socket.write('GET /v1/node HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n');
+  assert.equal(await text(socket).catch(() => ''), '');
+  await spare.untilReady();
+});
+
+test('a pool refuses other members', async (t) => {
+  const pool = await poolOf(t, 1);
+  const [holder = assert.fail()] = await pool.start(1);
+  const members = `${holder.url}/v1/groups/main/members`;
+  for (const [method, path, body] of [
+    ['POST', '', { id: 'b', url: 'http://127.0.0.1:9' }],
+    ['PATCH', '', { voters: 3 }],
+    ['PATCH', '/a', { url: 'http://127.0.0.1:9' }],
+    ['POST', '/a/replace', { id: 'b', url: 'http://127.0.0.1:9' }],
+    ['DELETE', '/a', undefined],
+  ] as const) {
+    const answer = await fetch(members + path, {
+      method,
+      ...(body && { headers: JSON_BODY, body: JSON.stringify(body) }),
+    });
+    assert.match(await answer.text(), /"status":403.*a pool has one member for each address/);
+  }
+  await pool.launch({ PAXMESH_NODE: 'b', PAXMESH_SEEDS: holder.url }, ['--join']);
+  await eventually('the node is refused', () => holder.log.includes('only its own processes can join a pool'));
+  assert.doesNotMatch(await (await fetch(members)).text(), /"id":"b"/);
+});
+
+test('a group that is removed leaves no key in Redis', async (t) => {
+  const pool = await poolOf(t, 1);
+  const [{ url } = assert.fail()] = await pool.start(1);
+  const keys = async () => (await pool.servers[0]?.call('KEYS', '*')) as string[];
+  const ofGroup = async () => (await keys()).filter((key) => /orders|checkpoints/.test(key));
+  await fetch(`${url}/v1/groups`, { method: 'POST', headers: JSON_BODY, body: '{"name":"orders"}' });
+  assert.equal((await post(url, '1', null, 20_000, 30_000, { group: 'orders' })).type, 'acknowledged');
+  await fetch(`${url}/v1/groups/orders/checkpoints`, { method: 'POST' });
+  await eventually('its value is shown', async () => (await keys()).includes('paxmesh:{main/a}:entries:orders'));
+  assert.match((await ofGroup()).join(), /checkpoints/);
+  await fetch(`${url}/v1/groups/orders?confirm=orders`, { method: 'DELETE' });
+  await eventually('its keys are gone', async () => (await ofGroup()).length === 0);
+});
+
+test('the commands in the documentation start a pool, deploy it, and read it in Redis', async (t) => {
+  const { directory } = await poolOf(t, 0);
+  const blocks = (page: string, heading: string) => {
+    const [section = ''] =
+      readFileSync(`docs/operations/${page}.md`, 'utf8').split(`## ${heading}\n`)[1]?.split('\n## ') ?? [];
+    return [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, commands]) => commands).join('');
+  };
+  const first = await freePorts(5);
+  const script = `set -e
+    trap 'kill -9 $(jobs -p); redis-cli -p 8001 shutdown' EXIT
+    ${blocks('without-disks', 'Try it')}
+    until redis-cli -p 8001 KEYS '*' | grep -q 'a}:entries'; do sleep 0.1; done
+    ${blocks('redis', 'Read it with redis-cli')}`
+    .replace(/\b80(01|8\d)\b/g, (port) => String(first + (port === '8001' ? 0 : Number(port) - 8080)))
+    .replace(/\bpaxmesh (?=serve|status)/g, `'${process.execPath}' '${CLI}' `)
+    .replace(/^ *redis-server/m, process.env['REDIS_SERVER'] ?? '$&');
+  const { stdout } = await promisify(execFile)('bash', ['-c', script], { cwd: directory, env: cleanEnvironment() });
+  assert.match(stdout, /"items":.*hello.*"members":.*\nvalue\n[^\n]*hello.*\nstate\nready\n/s);
+});
