@@ -192,6 +192,7 @@ export function logStoreSuite(register: RegisterTest, newMedium: () => Promise<M
     await young.load('main');
     await young.commit(one('main', record(1, 'fresh')));
     await assert.rejects(old.commit(one('main', record(1, 'stale'))));
+    await assert.rejects(old.holds(), StoreFenced, 'it still says so after a commit has failed');
     assert.deepEqual(await texts(young, 'main'), ['mine', 'fresh']);
     assert.deepEqual((await young.load('main')).damage, []);
   });
