@@ -3,6 +3,7 @@
 // needs: chromium
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { until } from '../until.js';
 import { openTab } from './browser.js';
 import { servedNode } from './served.js';
 
@@ -94,7 +95,7 @@ describe('the State page', () => {
     await put('kv/second', 2);
     const { page, close } = await openTab(served.browser, `${served.node.url}/#state`, /Failed to load resource/);
     const value = page.getByRole('textbox', { name: 'Value' });
-    let answerFirst = (): void => undefined;
+    let answerFirst: (() => void) | undefined;
     await page.route(/kv\?key=first/, async (route) => {
       await new Promise<void>((resolve) => {
         answerFirst = resolve;
@@ -102,10 +103,11 @@ describe('the State page', () => {
       await route.continue();
     });
     await page.getByRole('link', { name: 'first 1' }).click();
+    await until('the page asks for the first key', () => answerFirst !== undefined);
     await page.getByRole('link', { name: 'second 2' }).click();
     await value.filter({ hasText: '2' }).waitFor();
     const late = page.waitForResponse(/kv\?key=first/);
-    answerFirst();
+    answerFirst?.();
     await late;
     await page.route(/kv\?key=second/, (route) =>
       route.request().method() === 'GET' ? route.abort() : route.continue(),
