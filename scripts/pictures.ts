@@ -11,7 +11,7 @@ import { freePorts } from '../test/free-port.js';
 const IMAGES = join(import.meta.dirname, '../../docs/images');
 const ITEMS = ['apples', 'pears', 'plums', 'figs'];
 const CUSTOMERS = ['ada', 'grace', 'barbara', 'radia', 'frances'];
-const [WIDTH, HEIGHT] = [880, 645];
+const [WIDTH, HEIGHT] = [920, 615];
 
 const data = await mkdtemp(join(tmpdir(), 'paxmesh-pictures-'));
 const first = await freePorts(3);
