@@ -18,7 +18,6 @@ x-redis: &redis
 
 services:
   paxmesh:
-    image: paxmesh
     build: ..
     depends_on:
       redis-a: { condition: service_healthy }
