@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Refusals, RUNS_MAX } from '../../src/state/metadata/refusals.js';
+import { Refusals } from '../../src/state/metadata/refusals.js';
 import { REFUSAL_CODES, type RefusalCode } from '../../src/state/outcome.js';
 
 const codes = fc.array(fc.array(fc.option(fc.constantFrom(...REFUSAL_CODES)), { maxLength: 8 }), { maxLength: 20 });
@@ -35,15 +35,24 @@ test('refusals in large batches take one entry for each batch', () => {
   for (let instance = 0; instance < 10; instance++) {
     for (let index = 0; index < 10_000; index++) refusals.add(instance, index, 'lock-held');
   }
-  assert.equal(refusals.runs, 10);
+  assert.ok(JSON.stringify([...refusals.capture()]).length < 100);
   assert.equal(refusals.find(9, 9999), 'lock-held');
 });
 
-test('the oldest refusals are forgotten at a limit, and it is known which', () => {
+test('millions of refusals are all remembered, in a few bytes each, until the log is trimmed', () => {
+  const count = 2_500_000;
+  const codeAt = (instance: number) => REFUSAL_CODES[instance % REFUSAL_CODES.length] as RefusalCode;
   const refusals = new Refusals();
-  for (let instance = 0; instance < RUNS_MAX * 1.2; instance++) refusals.add(instance, 0, 'lock-held');
-  assert.ok(refusals.runs <= RUNS_MAX);
-  assert.equal(refusals.find(refusals.knownFrom, 0), 'lock-held');
-  assert.equal(refusals.find(refusals.knownFrom - 1, 0), undefined);
-  assert.equal(Refusals.of(refusals.knownFrom, refusals.capture()).knownFrom, refusals.knownFrom);
+  for (let instance = 0; instance < count / 2; instance++) {
+    for (const index of [0, 2]) refusals.add(instance, index, codeAt(instance + index));
+  }
+  assert.equal(refusals.knownFrom, 0);
+  assert.ok(refusals.bytes <= 3 * count);
+  const copy = Refusals.of(0, refusals.capture());
+  for (let instance = 0; instance < count / 2; instance += 511) {
+    const found = [0, 1, 2, 3].map((index) => copy.find(instance, index));
+    assert.deepEqual(found, [codeAt(instance), undefined, codeAt(instance + 2), undefined]);
+  }
+  copy.forgetBelow(count / 2);
+  assert.equal(copy.bytes, 0);
 });
