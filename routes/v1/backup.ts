@@ -17,11 +17,16 @@ const backupRoutes: FastifyPluginAsync = async (app) => {
     id: 'backup',
     summary: 'Back up all groups',
     description:
-      'Contains the state with every write acknowledged before the call, and the values of the machine `log` that are kept. Each group needs a majority of its nodes. An incomplete stream cannot be restored. A node sends one backup at a time.',
+      'Contains the state with every write acknowledged before the call, and the kept log of groups with values. Each group needs a majority of its nodes, and an error names those without one. An incomplete stream cannot be restored. A node sends one backup at a time.',
     config: { role: 'admin' },
+    query: Type.Object({
+      partial: Type.Optional(
+        Type.Boolean({ default: false, description: 'Leave out the groups that cannot be saved, except `main`' }),
+      ),
+    }),
     answers: { 200: ['The file for `paxmesh restore`', content] },
-    problems: [409, 422, 503],
-    handler: async (_request, reply) => {
+    problems: [400, 409, 422, 503],
+    handler: async ({ query }, reply) => {
       if (isBusy) throw new PaxmeshError('overloaded', 'another backup is already running on this node');
       isBusy = true;
       const ended = new AbortController();
@@ -29,7 +34,9 @@ const backupRoutes: FastifyPluginAsync = async (app) => {
         ended.abort();
         isBusy = false;
       });
-      const stream = Readable.from(await app.node.backup(ended.signal), { objectMode: false });
+      const stream = Readable.from(await app.node.backup({ isPartial: query.partial, signal: ended.signal }), {
+        objectMode: false,
+      });
       stream.once('error', (error) => app.log.error({ err: error }, 'sending a backup failed'));
       return reply.header('content-type', BYTES).header('cache-control', 'no-store').send(stream);
     },

@@ -4,7 +4,7 @@ import { open as openFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { type ArchiveHeader, checkDownload } from '../state/snapshot/archive.js';
 import { sync, syncDirectory } from '../store/segments/durable-directory.js';
-import { CLIENT_OPTIONS, type Client, parseCall } from './client.js';
+import { CLIENT_OPTIONS, parseCall } from './client.js';
 import { type Command, CommandFailed, print } from './command.js';
 import { Progress, sizeOf } from './transfer.js';
 
@@ -13,37 +13,51 @@ const PREPARATION_MS = 60_000;
 /** A backup has all groups. */
 const { group: _, ...OPTIONS } = CLIENT_OPTIONS;
 
+type Source = () => AsyncIterable<Uint8Array>;
+
 export const backup: Command = {
   usage: ['[FILE]'],
   description: `Saves the state and the log of all groups to a file, or to standard output if FILE is -. Without
 FILE, the name contains the current time.`,
-  options: { out: { type: 'string', value: 'FILE', help: 'the same as FILE' }, ...OPTIONS },
+  options: {
+    out: { type: 'string', value: 'FILE', help: 'the same as FILE' },
+    partial: { type: 'boolean', help: "leave out groups that can't be saved, instead of failing" },
+    ...OPTIONS,
+  },
   examples: ['paxmesh backup monday.backup', 'paxmesh backup - | gzip > monday.backup.gz'],
 
   async run(args) {
     const { client, values, words } = parseCall(args, this.options, 1);
     const [given = values['out']] = words;
-    if (given === '-') return writeOut(client);
+    const open: Source = () =>
+      client.stream(`/v1/backup${values['partial'] === true ? '?partial=true' : ''}`, PREPARATION_MS);
+    if (given === '-') return writeOut(open);
     const file = resolve(String(given ?? `paxmesh-${new Date().toISOString().replace(/[:.]/g, '-')}.backup`));
     const progress = new Progress();
-    const header = await save(client, file, progress).finally(() => progress.end());
+    const header = await save(open, file, progress).finally(() => progress.end());
     const groups = header.groups.map(({ group, gid, instanceId, chain }) => ({ group, gid, instanceId, chain }));
-    const { node, takenAt } = header;
-    if (client.json) return print(JSON.stringify({ file, bytes: progress.bytes, node, takenAt, groups }));
-    print(`${file}: ${sizeOf(progress.bytes)}, complete, from node ${node}`);
+    const { node, takenAt, missing } = header;
+    if (client.json) return print(JSON.stringify({ file, bytes: progress.bytes, node, takenAt, groups, missing }));
+    print(`${file}: ${sizeOf(progress.bytes)}, ${missing === undefined ? 'complete' : 'partial'}, from node ${node}`);
     for (const { group, gid, instanceId } of groups)
       print(`  group ${group}  gid ${gid ?? '-'}  through instance ${instanceId}`);
+    for (const line of missingLines(header)) print(`  ${line}`);
   },
 };
 
-/** If the backup is incomplete, this fails after the last byte, so scripts must check the exit status. */
-async function writeOut(client: Client): Promise<void> {
-  await receive(client, async (piece) => {
-    if (!process.stdout.write(piece)) await once(process.stdout, 'drain');
-  });
+function missingLines({ missing = [] }: ArchiveHeader): readonly string[] {
+  return missing.map(({ group, reason }) => `group ${group}  MISSING: ${reason}`);
 }
 
-async function save(client: Client, file: string, progress: Progress): Promise<ArchiveHeader> {
+/** If the backup is incomplete, this fails after the last byte, so scripts must check the exit status. */
+async function writeOut(open: Source): Promise<void> {
+  const header = await receive(open, async (piece) => {
+    if (!process.stdout.write(piece)) await once(process.stdout, 'drain');
+  });
+  for (const line of missingLines(header)) process.stderr.write(`${line}\n`);
+}
+
+async function save(open: Source, file: string, progress: Progress): Promise<ArchiveHeader> {
   // A backup replaces an older one, but must not replace a device such as /dev/null.
   const last = await stat(file).catch(() => null);
   if (last !== null && !last.isFile()) throw new CommandFailed(`${file} is not a regular file`);
@@ -57,7 +71,7 @@ async function save(client: Client, file: string, progress: Progress): Promise<A
       progress.add(piece.length);
       await handle.writeFile(piece);
     };
-    const header = await receive(client, write, `; ${basename(file)} was not written`);
+    const header = await receive(open, write, `; ${basename(file)} was not written`);
     await sync(handle.fd);
     await rename(partial, file);
     await syncDirectory(dirname(file));
@@ -74,10 +88,10 @@ async function save(client: Client, file: string, progress: Progress): Promise<A
  * Returns the header of a complete backup. Otherwise throws CommandFailed, with `note` at the end if a part has
  * arrived.
  */
-async function receive(client: Client, write: (piece: Uint8Array) => Promise<void>, note = ''): Promise<ArchiveHeader> {
+async function receive(open: Source, write: (piece: Uint8Array) => Promise<void>, note = ''): Promise<ArchiveHeader> {
   let isBegun = false;
   const written = (async function* () {
-    for await (const piece of client.stream('/v1/backup', PREPARATION_MS)) {
+    for await (const piece of open()) {
       isBegun = true;
       await write(piece);
       yield piece;

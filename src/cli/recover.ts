@@ -197,7 +197,7 @@ async function planInPlace(
       process.stderr.write(`paxmesh: ${error.message}, ${advice}\n`);
       return null;
     });
-    if (recovery !== null) plans.push({ source, recovery });
+    if (recovery !== null) plans.push({ source, others: [], recovery });
   }
   if (only !== null && plans.length === 0)
     throw new CommandFailed(`this store has no group ${only} with other members; use the store of one of its members`);

@@ -54,7 +54,7 @@ immediately if this node cannot serve anyway.`,
       );
       for (const member of members) print(memberLine(member) + problemOf(member, group, nodes));
     }
-    for (const line of fullStores(nodes, node.id)) print(line);
+    for (const line of [...fullStores(nodes, node.id), ...losses(nodes, groups)]) print(line);
     print(stateLine(nodes));
     for (const line of upgradeLines(nodes)) print(line);
   },
@@ -86,6 +86,16 @@ function fullStores(nodes: readonly ClusterNode[], self: string): readonly strin
   });
 }
 
+/** Returns the losses that only other nodes have noticed, because a node only does when it reads the values. */
+function losses(nodes: readonly ClusterNode[], shown: readonly GroupStatus[]): readonly string[] {
+  const unaware = new Set(shown.flatMap(({ group, store }) => (store.warnings.some(isLoss) ? [] : group)));
+  const reports = nodes.flatMap(({ groups }) => groups).filter(({ group }) => unaware.has(group));
+  const lines = reports.flatMap(({ group, store }) =>
+    store.warnings.filter(isLoss).map((loss) => `group ${group}: ${loss}`),
+  );
+  return [...new Set(lines)];
+}
+
 /** Returns each warning of these groups once, because they share a store. Those about the store's settings are no news. */
 function storeWarnings(groups: readonly GroupStatus[], { store }: NodeStatus): readonly string[] {
   const all = groups.flatMap((group) => group.store.warnings).filter((warning) => !store.warnings.includes(warning));
@@ -93,13 +103,22 @@ function storeWarnings(groups: readonly GroupStatus[], { store }: NodeStatus): r
   return [...new Map(all.map((warning) => [warning.replace(/\d+/g, ''), warning])).values()];
 }
 
+const isLoss = (warning: string): boolean => warning.startsWith('values-lost');
+
 /** Returns whether nothing needs an operator's attention. */
 function isWell({ group, halted, master, members, store }: GroupStatus, nodes: readonly ClusterNode[]): boolean {
   return (
     halted === null &&
     store.available &&
+    !store.warnings.some(isLoss) &&
     master.node !== null &&
-    members.every((member) => member.live && !member.needsReadmission && problemOf(member, group, nodes) === '')
+    members.every(
+      (member) =>
+        member.live &&
+        !member.needsReadmission &&
+        member.missingBytes === undefined &&
+        problemOf(member, group, nodes) === '',
+    )
   );
 }
 

@@ -22,6 +22,7 @@ test('a node of another cluster is disconnected as soon as it reports its cluste
       lastChosen: 7,
       state: null,
       hasRoom: true,
+      missingBytes: 0,
       stateBytesMax: 1,
     });
   report(null);

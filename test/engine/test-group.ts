@@ -105,6 +105,7 @@ export class TestGroup {
       name: GROUP,
       groupsChanged: () => {},
       placement: options.placement ?? null,
+      followers: () => [],
       firstGroups: [],
       guests: () => [],
       self,

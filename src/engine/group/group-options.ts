@@ -38,6 +38,8 @@ export interface Placement {
   members(): Membership;
   /** Whether the group has its own servers. */
   isPlaced(): boolean;
+  /** Whether the node is a member of `main`. */
+  isInCluster(id: NodeId): boolean;
   /** Returns the address of a member of the cluster. Throws member-not-found. */
   addressOf(id: NodeId): string;
   /** Makes `main` agree on a change of the members. */
@@ -79,6 +81,8 @@ export interface GroupOptions {
   readonly membersChanged: () => void;
   /** What `main` has agreed on for this group. Null for `main` itself. */
   readonly placement: Placement | null;
+  /** Returns for each group that has the members of this one whether its values are safe without this member. Only `main` has any. */
+  readonly followers: (member: NodeId) => readonly boolean[];
   /** Names of the groups that `main` lists from its first instance on. */
   readonly firstGroups: readonly string[];
   /** Called when the list of groups in `main` may have changed. */

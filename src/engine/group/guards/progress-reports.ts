@@ -25,7 +25,7 @@ export class ProgressReports {
     this.#corruptionCheck = corruptionCheck;
   }
 
-  /** Called when an instance was chosen. */
+  /** Called when an instance was chosen, or there is other news. */
   advanced(now: Millis): void {
     this.#group.loop.deadlines.setBy('progress', sharedMoment(now + REPORT_MS, REPORT_MS));
   }
@@ -36,11 +36,12 @@ export class ProgressReports {
     const hasRoom = this.#group.capacity.problem === null;
     const { lastChosen } = this.#group.logCache;
     const stateBytesMax = this.#group.memory.reportedMax;
-    const report: Progress = { type: 'progress', gid, lastChosen, state, hasRoom, stateBytesMax };
+    const missingBytes = this.#group.tracker.missingBytesAt(this.#group.self);
+    const report: Progress = { type: 'progress', gid, lastChosen, state, hasRoom, missingBytes, stateBytesMax };
     for (const { id } of current.members) if (id !== this.#group.self) this.#group.loop.send(id, report);
   }
 
-  heard({ id, store }: PeerHello, { gid, lastChosen, state, hasRoom, stateBytesMax }: Progress): void {
+  heard({ id, store }: PeerHello, { gid, lastChosen, state, hasRoom, missingBytes, stateBytesMax }: Progress): void {
     // A node without any data of an added group only knows the group's first gid, which `paxmesh recover` may have
     // changed.
     const own = this.#group.replicated.applied < 0 ? null : this.#group.tracker.gid;
@@ -52,6 +53,7 @@ export class ProgressReports {
     }
     this.#group.tracker.progress(id, lastChosen);
     this.#group.tracker.room(id, hasRoom);
+    this.#group.tracker.lacks(id, missingBytes);
     this.#group.memory.heard(id, stateBytesMax);
     if (state !== null) this.#corruptionCheck.heard(id, state);
     const open = this.#group.loop.replica?.open ?? null;

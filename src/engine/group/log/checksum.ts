@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { ChecksumFunction } from '../../../core/checksum.js';
+import type { Entry } from '../../../core/effects.js';
 
 const head = Buffer.alloc(8);
 
@@ -13,4 +14,12 @@ export const checksumOf: ChecksumFunction = (previous, instance, value) => {
 /** Formats a checksum for the API, as 8 hex digits. */
 export function formatChecksum(checksum: number): string {
   return checksum.toString(16).padStart(8, '0');
+}
+
+/** Returns whether each entry follows from the one before it. */
+export function isChain(entries: readonly Pick<Entry, 'instance' | 'value' | 'checksum'>[]): boolean {
+  return entries.every(({ instance, value, checksum }, at) => {
+    const before = entries[at - 1];
+    return before === undefined || checksum === checksumOf(before.checksum, instance, value);
+  });
 }

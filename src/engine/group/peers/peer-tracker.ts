@@ -27,6 +27,8 @@ interface KnownNode {
   /** The highest instance that it is known to hold. */
   lastChosen?: InstanceId | undefined;
   isFull?: boolean;
+  /** How much of the kept log it still has to copy. */
+  missingBytes?: number;
   awaySince?: Millis | undefined;
   /** Set if it was told to stop. Drained: its callers have their answers. */
   stopping?: 'now' | 'drained' | undefined;
@@ -119,6 +121,7 @@ export class PeerTracker {
     if (!this.#hasOtherStore(id)) node.awaySince = undefined;
     node.owed = undefined;
     node.stopping = undefined;
+    node.missingBytes = 0;
   }
 
   disconnected(id: NodeId, now: Millis): void {
@@ -213,6 +216,14 @@ export class PeerTracker {
 
   room(from: NodeId, hasRoom: boolean): void {
     this.#node(from).isFull = !hasRoom;
+  }
+
+  lacks(id: NodeId, missingBytes: number): void {
+    this.#node(id).missingBytes = missingBytes;
+  }
+
+  missingBytesAt(id: NodeId): number {
+    return this.#nodes.get(id)?.missingBytes ?? 0;
   }
 
   /** Returns the other reachable voters that have not reported a full store. */
@@ -319,6 +330,7 @@ export class PeerTracker {
         live: this.isLive(member.id),
         lastChosen: member.id === this.self ? lastChosen : this.lastChosenAt(member.id),
         needsReadmission: this.#mustBeReadmitted(member.id),
+        ...(this.missingBytesAt(member.id) > 0 && { missingBytes: this.missingBytesAt(member.id) }),
       })),
     };
   }
