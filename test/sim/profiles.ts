@@ -43,6 +43,10 @@ const staleReads: Draw = (swarm, random) => ({
   drift: 0.05,
 });
 
+const withOnly =
+  (values: Plan['values']): Draw =>
+  (swarm, random) => ({ ...shortLog(swarm, random), ...stateClients(random), nodes: 3, values });
+
 const DRAWS = {
   swarm: (swarm, random) => ({
     ...swarm,
@@ -296,6 +300,8 @@ const DRAWS = {
     const clients = stateClients(random);
     return { ...shortLog(base, random), ...clients, nodes: 3, isolateEveryMs: random.between(400, 1200) };
   },
+  'only-commands': withOnly('commands'),
+  'only-streams': withOnly('streams'),
   'throwing-machine': (swarm, random) => ({
     ...swarm,
     ...stateClients(random),
