@@ -1,6 +1,5 @@
 // Fills the stores of a cluster again and again, with `npm run chaos:full`.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +7,7 @@ import { fail, parseCount, parseOptions, print } from '../../scripts/program.js'
 import { Random } from '../../src/core/random.js';
 import { Cluster } from '../cluster/cluster.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
-import { RedisServer } from '../redis-server.js';
+import { smallStore } from './small-store.js';
 
 const USAGE = `usage: npm run chaos:full -- [--store embedded|redis] [--megabytes N] [--value-kb N] [--nodes N] [--minutes N] [--seed N]
 
@@ -63,16 +62,9 @@ for (const end of endings.reverse()) await end();
 process.exit(status);
 
 async function newStore(id: string): Promise<string> {
-  if (isRedis) {
-    const server = await RedisServer.start({ maxmemory: `${megabytes}mb` });
-    endings.push(() => server.stop());
-    return server.url;
-  }
-  const place = join(directory, id);
-  execFileSync('mkdir', [place]);
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${megabytes}m`, 'tmpfs', place]);
-  endings.push(() => execFileSync('umount', ['-l', place]));
-  return `embedded:${place}/store`;
+  const store = await smallStore(isRedis ? 'redis' : 'embedded', join(directory, id), megabytes);
+  endings.push(() => store.close());
+  return store.url;
 }
 
 async function round({ nodes }: Cluster): Promise<void> {

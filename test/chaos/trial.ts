@@ -101,8 +101,8 @@ export class Trial {
     try {
       cluster.startAll();
       await cluster.untilReady();
-      // The whole log must be kept, because the history is compared with it.
-      await accepted(200, cluster.node('a'), 'PATCH', '/retention', { trimming: 'paused' });
+      // The retention covers the whole history, so not even a full disk may take any of it. kept-values.ts has a short one.
+      await accepted(200, cluster.node('a'), 'PATCH', '/retention', { keepBytes: Number.MAX_SAFE_INTEGER });
       return trial;
     } catch (error) {
       await trial.close(false);

@@ -1,0 +1,268 @@
+// Does everything to a cluster that has ever lost values of the log, with `npm run chaos:values`.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { inspect } from 'node:util';
+import { fail, parseCount, parseOptions, print } from '../../scripts/program.js';
+import { Random } from '../../src/core/random.js';
+import { accepted, membersAt, request } from '../cluster/admin-requests.js';
+import { Cluster } from '../cluster/cluster.js';
+import { paxmesh } from '../cluster/command.js';
+import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
+import { type SmallStore, smallStore } from './small-store.js';
+import { STORE_KINDS } from './stores.js';
+import { ValueHistory, type ValueTotals } from './value-history.js';
+
+const USAGE = `usage: npm run chaos:values -- [--store embedded|redis] [--seed N] [--minutes N] [--think-ms N]
+
+Writes plain values and streams to two groups on three servers. One group trims its log all the time, and the other keeps all.
+Meanwhile servers are killed, get empty disks or are replaced one after the other, disks fill up, and the cluster is restored from
+a backup. After each round, every server must return every acknowledged value that the retention keeps.
+
+  --store      embedded: a tmpfs for each node, which needs root; redis: a server with maxmemory (default embedded)
+  --seed N     selects the faults of the first cluster; the next cluster takes the next seed (default 1)
+  --minutes N  begins no new round after this time, but runs at least one (default 10)
+  --think-ms N makes each client wait this long between its calls (default 50)`;
+
+const MEGABYTES = 128;
+/** Each round compares the whole history of its cluster. */
+const ROUNDS_PER_CLUSTER = 12;
+const KEEP_INSTANCES = 400;
+/** Values that the trimmed group gets before the faults of a round. */
+const PROGRESS = 60;
+
+const options = parseOptions(USAGE, {
+  store: { type: 'string', default: 'embedded' },
+  seed: { type: 'string', default: '1' },
+  minutes: { type: 'string', default: '10' },
+  'think-ms': { type: 'string', default: '50' },
+});
+const kind = STORE_KINDS.find((each) => each === options.store) ?? fail('--store must be embedded or redis');
+const thinkMs = parseCount('think-ms', options['think-ms']);
+const startedAt = performance.now();
+const until = startedAt + Number(options.minutes) * 60_000;
+
+const totals: ValueTotals = {
+  acknowledged: 0,
+  ofStreams: 0,
+  compared: 0,
+  afterBackups: 0,
+  refused: 0,
+  unknown: 0,
+  read: 0,
+};
+const rounds = { kill: 0, 'full disks': 0, 'empty disks': 0, 'new servers': 0, restore: 0 };
+type Fault = keyof typeof rounds;
+
+class Trial {
+  readonly directory = mkdtempSync(join(tmpdir(), 'paxmesh-values-'));
+  /** The present one first. */
+  readonly clusters: Cluster[] = [];
+  readonly #random: Random;
+  readonly #histories: readonly [trimmed: ValueHistory, whole: ValueHistory];
+  readonly #stores = new Map<string, SmallStore>();
+  #count = 0;
+
+  constructor(seed: number) {
+    this.#random = new Random(seed);
+    const ofClients = new Random(seed);
+    this.#histories = [
+      new ValueHistory('main', KEEP_INSTANCES, 40_000, ofClients, totals),
+      new ValueHistory('archive', Number.POSITIVE_INFINITY, 400, ofClients, totals),
+    ];
+  }
+
+  get #cluster(): Cluster {
+    return this.clusters[0] ?? assert.fail('there is no cluster');
+  }
+
+  async start(): Promise<void> {
+    await this.#prepare();
+    this.#cluster.startAll();
+    await this.#cluster.untilReady();
+    await accepted(200, this.#any, 'PATCH', '/retention', { keepInstances: KEEP_INSTANCES, keepDays: 0 });
+  }
+
+  drawFault(): Fault {
+    const faults = Object.keys(rounds) as Fault[];
+    return faults[this.#random.below(faults.length)] as Fault;
+  }
+
+  async round(fault: Fault): Promise<void> {
+    const [trimmed] = this.#histories;
+    const wanted = Math.max(trimmed.length + PROGRESS, KEEP_INSTANCES + PROGRESS);
+    const restore = await this.#underLoad(async () => {
+      await eventually('values are acknowledged', () => trimmed.length >= wanted, 600_000);
+      if (fault === 'restore') return this.#backUp();
+      if (fault === 'kill') await this.#kill();
+      else if (fault === 'full disks') await this.#fill();
+      else
+        for (const node of [...this.#cluster.nodes])
+          await (fault === 'new servers' ? this.#replace(node) : this.#renew(node));
+      return null;
+    });
+    await restore?.();
+    await this.#cluster.untilReady();
+    for (const history of this.#histories) {
+      await eventually(`all nodes return ${history.group}`, () => history.compare(this.#cluster.urls));
+    }
+    for (const { id, log } of this.#cluster.nodes) assert.ok(!log.includes('values-lost'), `${id} has lost values`);
+  }
+
+  /** With `keep`, the logs of the nodes stay. */
+  async close(keep: boolean): Promise<void> {
+    if (keep) process.env['KEEP_CLUSTERS'] = 'yes';
+    for (const cluster of this.clusters) await cluster.close();
+    for (const store of this.#stores.values()) await store.close();
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  async #underLoad<Result>(work: () => Promise<Result>): Promise<Result> {
+    let isRunning = true;
+    const repeat = async (call: (url: string) => Promise<void>): Promise<void> => {
+      for (let turn = 0; isRunning; turn++) {
+        const { urls } = this.#cluster;
+        await call(urls[turn % urls.length] ?? '');
+        await pause(thinkMs);
+      }
+    };
+    const [trimmed, whole] = this.#histories;
+    const writers = [trimmed, trimmed, whole].map((history) => repeat((url) => history.write(url)));
+    const reader = repeat(async (url) => void (await Promise.all(this.#histories.map((history) => history.read(url)))));
+    const stop = () => {
+      isRunning = false;
+    };
+    const [result] = await Promise.all([work().finally(stop), reader.finally(stop), ...writers]);
+    return result;
+  }
+
+  /** Prepares three nodes with empty stores. */
+  async #prepare(): Promise<void> {
+    for (const id of [...this.#stores.keys()]) await this.#dropStore(id);
+    for (const id of ['a', 'b', 'c']) await this.#newStore(id);
+    const envOf = (id: string) => ({ PAXMESH_STORE: this.#storeOf(id).url });
+    this.clusters.unshift(await Cluster.make({ env: { PAXMESH_GROUPS: 'main,archive' }, envOf }));
+  }
+
+  async #kill(): Promise<void> {
+    await Promise.all(this.#some.map((node) => node.kill()));
+    await pause(this.#random.between(0, 8000));
+    this.#cluster.startAll();
+    await this.#cluster.untilReady();
+  }
+
+  async #fill(): Promise<void> {
+    const stores = this.#some.map(({ id }) => this.#storeOf(id));
+    for (const store of stores) await store.fill();
+    await pause(this.#random.between(4000, 15_000));
+    for (const store of stores) await store.makeRoom();
+  }
+
+  /** Gives a server an empty disk, and waits until it's ready, as operators are told to. */
+  async #renew(node: NodeProcess): Promise<void> {
+    await node.kill();
+    await this.#storeOf(node.id).wipe();
+    node.start();
+    const [other = node] = this.#cluster.others(node);
+    await eventually(`${node.id} is back`, async () =>
+      (await membersAt(other)).some(({ id, live, needsReadmission }) => id === node.id && live && needsReadmission),
+    );
+    if (this.#random.next() < 0.3) {
+      await pause(this.#random.between(0, 500));
+      await node.kill();
+      node.start();
+    }
+    await eventually(`${node.id} is readmitted`, async () => {
+      const { code } = await request(other, 'POST', `/members/readmit?id=${node.id}`);
+      return code === null || code === 'no-change' || pause(200).then(() => false);
+    });
+    await node.untilReady();
+  }
+
+  /** Destroys the old server as soon as it's no longer a member. */
+  async #replace(old: NodeProcess): Promise<void> {
+    const id = `n${this.#count++}`;
+    const [other = old] = this.#cluster.others(old);
+    const node = await this.#cluster.join(id, { PAXMESH_STORE: (await this.#newStore(id)).url });
+    await eventually(`${id} listens`, async () => (await fetch(`${node.url}/livez`).catch(() => null))?.ok === true);
+    await accepted(200, other, 'POST', `/members/replace?id=${old.id}`, { id, url: node.url });
+    await eventually(`${old.id} is removed`, async () =>
+      (await membersAt(other)).every((member) => member.id !== old.id),
+    );
+    await old.kill();
+    this.#cluster.nodes.splice(this.#cluster.nodes.indexOf(old), 1);
+    await this.#dropStore(old.id);
+    await node.untilReady();
+  }
+
+  /** Returns a function that replaces the cluster with the backup. */
+  async #backUp(): Promise<() => Promise<void>> {
+    const file = join(this.directory, 'backup');
+    const lasts = this.#histories.map(({ last }) => last);
+    const saved = await paxmesh(['backup', file, '--json', '--url', this.#any.url]);
+    assert.equal(saved.status, 0, saved.stderr);
+    const { groups } = JSON.parse(saved.stdout) as { groups: readonly { group: string; instanceId: number }[] };
+    return async () => {
+      await this.#cluster.killAll();
+      await this.#prepare();
+      const restored = await paxmesh(['restore', file], { env: this.#cluster.node('a').settings });
+      assert.equal(restored.status, 0, restored.stderr);
+      for (const [place, history] of this.#histories.entries()) {
+        const instanceId = groups.find(({ group }) => group === history.group)?.instanceId ?? -1;
+        assert.ok(
+          instanceId >= (lasts[place] ?? 0),
+          `the backup of ${history.group} lacks values from before it began`,
+        );
+        history.restored(instanceId);
+      }
+      this.#cluster.startAll();
+    };
+  }
+
+  get #any(): NodeProcess {
+    const { nodes } = this.#cluster;
+    return nodes[this.#random.below(nodes.length)] as NodeProcess;
+  }
+
+  get #some(): readonly NodeProcess[] {
+    const one = this.#any;
+    return this.#cluster.nodes.filter((node) => node === one || this.#random.next() < 0.6);
+  }
+
+  #storeOf(id: string): SmallStore {
+    return this.#stores.get(id) ?? assert.fail(`${id} has no store`);
+  }
+
+  async #newStore(id: string): Promise<SmallStore> {
+    const store = await smallStore(kind, join(this.directory, `${id}-${this.#count++}`), MEGABYTES);
+    this.#stores.set(id, store);
+    return store;
+  }
+
+  async #dropStore(id: string): Promise<void> {
+    await this.#storeOf(id).close();
+    this.#stores.delete(id);
+  }
+}
+
+let violations = 0;
+for (let seed = parseCount('seed', options.seed); violations === 0 && performance.now() < until; seed++) {
+  const trial = new Trial(seed);
+  try {
+    await trial.start();
+    for (let round = 1; round === 1 || (round <= ROUNDS_PER_CLUSTER && performance.now() < until); round++) {
+      const fault = trial.drawFault();
+      print(`seed ${seed}, round ${round}: ${fault}`);
+      await trial.round(fault);
+      rounds[fault]++;
+    }
+  } catch (error) {
+    violations++;
+    print(`VIOLATION: ${inspect(error)}\nthe logs of the nodes are in ${trial.clusters[0]?.directory}`);
+  }
+  await trial.close(violations > 0);
+}
+const minutes = Number(((performance.now() - startedAt) / 60_000).toFixed(1));
+print(JSON.stringify({ store: kind, minutes, rounds, ...totals, violations }));
+process.exit(violations === 0 ? 0 : 1);

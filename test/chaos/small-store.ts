@@ -1,0 +1,51 @@
+// A store of a given size for one node: a tmpfs, which needs Linux and root, or a Redis server with `maxmemory`.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { RedisServer } from '../redis-server.js';
+import type { StoreKind } from './stores.js';
+
+export interface SmallStore {
+  readonly url: string;
+  /** Lets another program use all free space. */
+  fill(): Promise<void>;
+  makeRoom(): Promise<void>;
+  /** The node must have ended. */
+  wipe(): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** `place`: a directory that doesn't exist yet. */
+export async function smallStore(kind: StoreKind, place: string, megabytes: number): Promise<SmallStore> {
+  mkdirSync(place);
+  return kind === 'redis' ? inRedis(place, megabytes) : inFiles(place, megabytes);
+}
+
+function inFiles(place: string, megabytes: number): SmallStore {
+  const [store, filler] = [join(place, 'store'), join(place, 'filler')];
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${megabytes}m`, 'tmpfs', place]);
+  return {
+    url: `embedded:${store}`,
+    // The command fails when the disk is full.
+    fill: async () => void spawnSync('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M']),
+    makeRoom: async () => rmSync(filler, { force: true }),
+    wipe: async () => rmSync(store, { recursive: true, force: true }),
+    close: async () => void execFileSync('umount', ['-l', place]),
+  };
+}
+
+async function inRedis(place: string, megabytes: number): Promise<SmallStore> {
+  const settings = { maxmemory: `${megabytes}mb` };
+  const server = await RedisServer.start(settings, place);
+  return {
+    url: server.url,
+    fill: async () => void (await server.call('SETRANGE', 'filler', String(megabytes * 2 ** 20), 'x')),
+    makeRoom: async () => void (await server.call('DEL', 'filler')),
+    wipe: async () => {
+      await server.kill();
+      await server.wipe();
+      await server.restart(settings);
+    },
+    close: () => server.stop(),
+  };
+}
