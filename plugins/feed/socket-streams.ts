@@ -1,6 +1,7 @@
 // Streams of Server-Sent Events on one WebSocket. Each is a separate request to this node, with the socket's token, so
 // all streams of the API work here, with their usual checks, errors and positions.
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { EVENTS_TYPE } from '../../src/http/schemas/feed.js';
 import { parseJson } from '../../src/http/schemas/value.js';
 import { authorizationOf } from '../auth.js';
 import { injectStream } from './inject-stream.js';
@@ -12,7 +13,6 @@ interface Order {
   readonly path: string | undefined;
 }
 
-const EVENTS = 'text/event-stream';
 /** Estimated time to start a stream. */
 const START_MICROS = 200;
 /** If more orders wait, the socket is not read, because reading thousands of messages takes long, too. */
@@ -99,13 +99,13 @@ export class SocketStreams {
     const { host } = this.#request.headers;
     const authorization = authorizationOf(this.#request);
     const headers = {
-      accept: EVENTS,
+      accept: 'text/event-stream',
       ...(host === undefined ? {} : { host }),
       ...(authorization && { authorization }),
     };
     const url = `${this.#app.mount}/v1${path}`;
     const answer = await injectStream(this.#app, { url, headers }, signal);
-    const isStream = answer.statusCode !== 200 || answer.headers['content-type'] === EVENTS;
+    const isStream = answer.statusCode !== 200 || answer.headers['content-type'] === EVENTS_TYPE;
     await this.#notice({ id, status: isStream ? answer.statusCode : 400, headers: answer.headers });
     const number = Buffer.alloc(4);
     number.writeUInt32BE(id);

@@ -71,7 +71,7 @@ describe('a feed beside WebSockets of the host', () => {
     const lines: string[] = [];
     const stream = { write: (line: string) => lines.push(line) };
     const app = await host({}, { logger: { level: 'warn', stream } });
-    const page = new WebSocket(`ws://${await listen(app)}/v1/streams`);
+    const page = new WebSocket(`ws://${await listen(app)}/v1/socket`);
     await app.paxmesh.whenReady();
     if (page.readyState !== WebSocket.OPEN) await once(page, 'open');
     for (let id = 1; id <= 20; id++) {

@@ -115,7 +115,7 @@ describe('connections above the limit', () => {
   });
 
   it('streams on one WebSocket count, too', async () => {
-    const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/streams`);
+    const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/socket`);
     await once(socket, 'open');
     for (let id = 0; id < CONNECTIONS_MAX; id++) socket.send(JSON.stringify({ id, path: '/groups/main/events' }));
     await until(() => edge.main.openFollowers === CONNECTIONS_MAX);
@@ -126,7 +126,7 @@ describe('connections above the limit', () => {
   });
 
   it('a stream can be started and ended in the same packet', async () => {
-    const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/streams`);
+    const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/socket`);
     const upgraded = once(socket, 'upgrade');
     await once(socket, 'open');
     const [{ socket: wire }] = await upgraded;
@@ -144,7 +144,7 @@ describe('connections above the limit', () => {
 test('a node does other work while a client starts a thousand streams', async () => {
   const edge = await buildEdge({ connectionsMax: 2000 });
   await edge.app.listen({ host: '127.0.0.1', port: 0 });
-  const socket = new WebSocket(`ws://127.0.0.1:${(edge.app.server.address() as AddressInfo).port}/v1/streams`);
+  const socket = new WebSocket(`ws://127.0.0.1:${(edge.app.server.address() as AddressInfo).port}/v1/socket`);
   const upgraded = once(socket, 'upgrade');
   await once(socket, 'open');
   const [{ socket: wire }] = await upgraded;

@@ -21,7 +21,7 @@ export class Watch {
 
   static async open(app: FastifyInstance, path: string): Promise<Watch> {
     const answer = await app.inject({ url: `/v1/groups/main/${path}&watch=true`, payloadAsStream: true });
-    assert.equal(answer.headers['content-type'], 'text/event-stream');
+    assert.equal(answer.headers['content-type'], 'text/event-stream; charset=utf-8');
     return new Watch(answer.stream()[Symbol.asyncIterator]());
   }
 

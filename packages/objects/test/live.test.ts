@@ -132,7 +132,7 @@ test('other programs get the same as events', async () => {
   const abort = new AbortController();
   const headers = { accept: 'text/event-stream' };
   const response = await fetch(`${origin}/live/counts`, { headers, signal: abort.signal });
-  assert.equal(response.headers.get('content-type'), 'text/event-stream');
+  assert.equal(response.headers.get('content-type'), 'text/event-stream; charset=utf-8');
   const decoder = new TextDecoder();
   let text = '';
   const isSeen = (drinks: number) => text.includes(`"milk":${drinks}}\n\n`);
@@ -260,7 +260,7 @@ test('a request for the headers of a view is answered', async () => {
   const headers = { accept: 'text/event-stream' };
   const ask = (path: string) => fetch(`${origin}${path}`, { method: 'HEAD', headers });
   const { status, headers: answered } = await ask('/live/counts');
-  assert.deepEqual([status, answered.get('content-type')], [200, 'text/event-stream']);
+  assert.deepEqual([status, answered.get('content-type')], [200, 'text/event-stream; charset=utf-8']);
   assert.equal((await ask('/live/mine')).status, 401);
 });
 

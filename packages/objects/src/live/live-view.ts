@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { Readable } from 'node:stream';
-import type { Millis } from 'paxmesh/feature';
+import { eventData, type Millis } from 'paxmesh/feature';
 import type { Path } from '../state/paths.js';
 import type { Json } from '../state/rows.js';
 import { changesBetween } from './view-changes.js';
@@ -14,7 +14,7 @@ export interface Format {
 }
 
 const RETRY_MS = 250;
-export const EVENTS: Format = { whole: (view) => `retry: ${RETRY_MS}\ndata: ${view}\n\n`, changed: null };
+export const EVENTS: Format = { whole: (view) => `retry: ${RETRY_MS}\ndata: ${eventData(view)}\n\n`, changed: null };
 export const MESSAGES: Format = {
   whole: (view) => `{"view":${view}}`,
   changed: (changes) => `{"changes":${changes}}`,

@@ -32,6 +32,12 @@ export class ChangeSignal {
     this.notify();
   }
 
+  /** Calls `changed` after each change after which `holds` returns true, until the returned function is called. */
+  listen(holds: () => boolean, changed: () => void): () => void {
+    this.#waiting.set(changed, holds);
+    return () => void this.#waiting.delete(changed);
+  }
+
   /**
    * Resolves at the next change after which `holds` returns true, after `ms`, or when `signal` fires. After each change
    * `holds` is called once per caller, so it must be cheap.

@@ -1,11 +1,11 @@
-// All streams of a web page, on one WebSocket.
+// One WebSocket for all feeds and watches of a web page.
 import type { FastifyPluginAsync } from 'fastify';
 import { invalidRequest } from '../../src/http/schemas/problem.js';
 
-const streamRoutes: FastifyPluginAsync = async (app) => {
+const socketRoutes: FastifyPluginAsync = async (app) => {
   app.route({
     method: 'GET',
-    url: '/streams',
+    url: '/socket',
     exposeHeadRoute: false,
     config: { showsOwnGroup: true },
     schema: { hide: true },
@@ -16,4 +16,4 @@ const streamRoutes: FastifyPluginAsync = async (app) => {
   });
 };
 
-export default streamRoutes;
+export default socketRoutes;

@@ -1,0 +1,21 @@
+// Refuses a write with a condition that its route doesn't check, because the caller would believe that the condition was met.
+import type { FastifyRequest } from 'fastify';
+import { PaxmeshError } from '../src/engine/errors.js';
+
+const CONDITIONS = ['If-Match', 'If-None-Match', 'If-Revision', 'If-Lock', 'If-Master'].map((name) => {
+  return { name, key: name.toLowerCase() };
+});
+
+/** A route checks the conditions that the schema of its headers lists. */
+export function checkConditions(request: FastifyRequest): PaxmeshError | null {
+  if (request.method === 'GET' || request.method === 'HEAD') return null;
+  for (const { name, key } of CONDITIONS) {
+    if (request.raw.headers[key] === undefined || request.is404) continue;
+    const { properties = {} } = (request.routeOptions.schema?.headers ?? {}) as { readonly properties?: object };
+    if (name in properties) continue;
+    const checked = CONDITIONS.map((each) => each.name).filter((each) => each in properties);
+    const advice = checked.length === 0 ? 'it takes no conditions' : `it takes ${checked.join(', ')}`;
+    return new PaxmeshError('invalid-request', `this request can't have the condition ${name}; ${advice}`);
+  }
+  return null;
+}
