@@ -29,3 +29,13 @@ export function bytes(value: number): string {
 export function percentile(sorted: readonly number[], share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.ceil(sorted.length * share) - 1)] ?? 0;
 }
+
+const timeOfDay = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium' });
+const day = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium' });
+
+/** Returns the time of day for today, and otherwise the date. */
+export function moment(time: string | null): string {
+  if (time === null) return '';
+  const date = new Date(time);
+  return (date.toDateString() === new Date().toDateString() ? timeOfDay : day).format(date);
+}

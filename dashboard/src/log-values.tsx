@@ -1,5 +1,6 @@
 // Reads the values of the log. Only this file knows what the commands of the built-in machines look like.
 import type { InstancePage } from '#schemas/instance.js';
+import { hrefTo } from './address.js';
 import { status } from './cluster.js';
 import { OWN_KEYS } from './pause-meter.js';
 
@@ -22,8 +23,8 @@ const HELPERS = ['numbers', 'package', 'counters', 'event', 'turn', 'later'];
 const RENEWED = ['table', 'queue', 'row', 'expiresAtMs', 'lockedUntil'];
 
 /** Returns what a command of a built-in machine has changed, or null for other values. */
-function changesIn({ machine, value }: Value): readonly Change[] | null {
-  const isOwn = machine === 'log' || status.value?.machines.includes(machine) === true;
+function changesIn({ machine, stream, value }: Value): readonly Change[] | null {
+  const isOwn = machine === 'log' || stream !== undefined || status.value?.machines.includes(machine) === true;
   const { changes } = (isOwn ? {} : Object(value)) as { readonly changes?: readonly Change[] };
   if (changes === undefined) return null;
   const rows = changes.filter(({ table }) => !HELPERS.includes(table));
@@ -48,11 +49,30 @@ export function textOf({ encoding, value }: Value, indent?: number): string {
   return encoding === 'json' ? JSON.stringify(value, null, indent) : String(value);
 }
 
+export function StreamLink({ name }: { readonly name: string }) {
+  return (
+    <a href={hrefTo(['log', 'stream', name, 'values'])} onClick={(event) => event.stopPropagation()}>
+      {name}
+    </a>
+  );
+}
+
 /** Shows the rows that a command of a built-in machine has changed, and the text of any other value. */
 export function Preview({ value }: { readonly value: Value }) {
   const changes = changesIn(value);
   const [first] = changes ?? [];
-  if (changes === null || first === undefined) return <code>{textOf(value).slice(0, PREVIEW_CHARS)}</code>;
+  if (changes === null || first === undefined) {
+    return (
+      <>
+        {value.stream !== undefined && (
+          <b>
+            <StreamLink name={value.stream} />{' '}
+          </b>
+        )}
+        <code>{textOf(value).slice(0, PREVIEW_CHARS)}</code>
+      </>
+    );
+  }
   const names = new Set(
     changes.map(({ queue, row }) => (queue === undefined ? row : `${queue.replace(/^bull:/, '')} ${row}`)),
   );
