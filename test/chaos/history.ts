@@ -11,7 +11,7 @@ export type Kind = 'read' | 'write' | 'swap' | 'add' | 'append' | 'lock' | 'unlo
 
 export interface Facts {
   readonly value?: string | number | null;
-  readonly expected?: string;
+  readonly expected?: string | null;
   /** Whether a swap found the expected value. */
   readonly done?: boolean;
   readonly order?: string;
