@@ -1,7 +1,8 @@
 // Everyday work on Paxmesh and on what could take its place: calls in a second, and the median time of one. The systems run on this
 // machine together and take turns. One that is not installed is named and left out. `node dist/bench/peers.js [rounds] [seconds]`
 import { loadavg } from 'node:os';
-import { Missing, type Peer, SYSTEMS } from './peer-systems.js';
+import { Missing } from './installed.js';
+import { type Peer, SYSTEMS } from './peer-systems.js';
 import { Processes } from './process.js';
 
 const ROUNDS = Number(process.argv[2] ?? 3);
