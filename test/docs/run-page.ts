@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { watched } from '../children.js';
@@ -18,6 +18,10 @@ const NODE_LINE = /http:\/\/127\.0\.0\.1:(\d+) +pid (\d+)/g;
 interface Options {
   /** The first program of the page goes to the nodes. */
   readonly machines?: boolean;
+  /** Programs whose first line is a comment with a file name are saved, and the commands run beside them. */
+  readonly hasPrograms?: boolean;
+  /** Runs after the last command, with the same cluster. */
+  readonly afterwards?: (shell: { readonly cwd: string; readonly env: NodeJS.ProcessEnv }) => Promise<void>;
   /** The program that starts the cluster. */
   readonly dev?: readonly string[];
   readonly settings?: Readonly<Record<string, string>>;
@@ -36,7 +40,9 @@ export async function runPage(document: string, options: Options = {}): Promise<
   if (machines) writeFileSync(join(directory, 'machines.mjs'), program);
   const flags = machines ? ['--machines', join(directory, 'machines.mjs')] : [];
   const cluster = await startCluster(directory, env, [...dev, ...flags]);
-  const shell = new Shell({ cwd: ROOT, env: { ...env, PAXMESH_URL: urlsOf(cluster) } });
+  const cwd = options.hasPrograms ? projectWith(markdown) : ROOT;
+  const place = { cwd, env: { ...env, PAXMESH_URL: urlsOf(cluster) } };
+  const shell = new Shell(place);
   try {
     for (const example of examples) {
       const command = await onThisCluster(example.command, cluster);
@@ -44,10 +50,22 @@ export async function runPage(document: string, options: Options = {}): Promise<
       if (example.isInterrupted) await shell.runUntil(command, expected);
       else assert.match((await shell.run(command)).trim(), expected, `$ ${command}`);
     }
+    await options.afterwards?.(place);
   } finally {
     shell.close();
     await cluster.stop();
   }
+}
+
+/** Returns a new project with the programs of a page, and the packages of this checkout. */
+function projectWith(markdown: string): string {
+  const directory = scratchDirectory();
+  writeFileSync(join(directory, 'package.json'), '{"type":"module"}');
+  symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
+  for (const [, program = '', name = ''] of markdown.matchAll(/^```js\n(\/\/ ([\w-]+\.js)\n[\s\S]*?)^```$/gm)) {
+    writeFileSync(join(directory, name), program);
+  }
+  return directory;
 }
 
 interface Cluster {
