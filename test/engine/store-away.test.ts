@@ -1,6 +1,7 @@
 // While the store of a node is away, the others propose for its clients, and tell it the outcomes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { PaxmeshError } from '../../src/engine/errors.js';
 import type { Committed } from '../../src/engine/views.js';
 import type { StateMachine } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
@@ -42,6 +43,20 @@ test('a command takes effect once if the connection breaks before its outcome ar
   assert.deepEqual(await answers(cluster, calls), [['proposal-timeout', 'unknown'], 2]);
   const { answer } = await cluster.result(cluster.group(cluster.master).machines.query('tally', null));
   assert.deepEqual(answer, ['plain', 'with a key']);
+});
+
+test('a command gets its outcome even if the one before it in the same call gets none', async () => {
+  const cluster = await Cluster.start({ machines: () => [counter()] });
+  const [id = ''] = cluster.others;
+  await cluster.stopStore(id);
+  cluster.isLost = ({ message }) => message.type === 'outcomes';
+  const commands = [count('plain'), { ...count('with a key'), idempotencyKey: 'k' }, count('last')];
+  const call = cluster.group(id).proposals.submitEach(commands);
+  await cluster.run(50);
+  cluster.isLost = () => false;
+  cluster.reconnect(id);
+  const results = (await cluster.result(call)).map((each) => ('result' in each ? each.result : (each as PaxmeshError).outcome));
+  assert.deepEqual(results, ['unknown', 2, 'unknown']);
 });
 
 test('a result that cannot be sent to the node without a store is not kept, and nothing else breaks', async () => {

@@ -207,8 +207,8 @@ export class TestGroup {
 
   /** Takes the commands that would be proposed now. */
   takeProposals(): readonly Command[] {
-    const { queue, replicated } = this.components;
-    const value = queue.seal(false, replicated.applied + 1, 0);
+    const { builder, queue, replicated } = this.components;
+    const value = builder.seal(replicated.applied + 1, 0, false);
     if (value === null) return [];
     queue.attemptEnded({ id: value.id, type: 'chosen' } as never);
     return unpackBatch(value.bytes).commands;

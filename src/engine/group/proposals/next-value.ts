@@ -1,0 +1,137 @@
+// Decides after each event whether waiting proposals are forwarded, go into a value of this node, or keep waiting.
+import type { Millis } from '../../../core/ids.js';
+import { votersOf } from '../../../core/membership.js';
+import type { Replica } from '../../../core/replica.js';
+import type { Value } from '../../../core/value.js';
+import { GROUPS, MASTER, MEMBERSHIP, SETTINGS } from '../../../state/format/batch.js';
+import { jsonDraft } from '../../../state/state-machine.js';
+import { MAIN } from '../../../state/system/groups.js';
+import { keepBytesFor } from '../../log-store.js';
+import { sharedMoment } from '../../loop/deadlines.js';
+import type { GroupComponents } from '../group-components.js';
+import type { Bootstrap } from '../guards/bootstrap.js';
+import type { GroupHealth } from '../guards/group-health.js';
+import type { Forwarder } from './forwarder.js';
+import type { ProposalQueue } from './proposal-queue.js';
+import type { ValueBuilder } from './value-builder.js';
+
+/** What this component uses. */
+interface Uses
+  extends Pick<GroupComponents, 'capabilities' | 'lease' | 'loop' | 'replicated' | 'rounds' | 'self' | 'store' | 'time' | 'tracker'> {
+  readonly bootstrap: Bootstrap;
+  readonly builder: ValueBuilder;
+  /** The groups that a new cluster starts with. */
+  readonly firstGroups: readonly string[];
+  readonly forwarder: Forwarder;
+  readonly health: GroupHealth;
+  readonly queue: ProposalQueue;
+}
+
+const RETRY_MS = 20;
+const IDLE_RETRY_MS = 1000;
+const LINGER_MS = 3;
+
+export class NextValue {
+  readonly #group: Uses;
+  /** Whether the last value of this node was proposed within LINGER_MS after the previous entry. */
+  #isBusy = false;
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  /** If values follow each other closely, `chosen` shares a frame with the next `accept`, which saves each voter a wake-up. */
+  get lingerMs(): Millis {
+    return this.#isBusy && this.#group.queue.open.forwarded === 0 ? LINGER_MS : 0;
+  }
+
+  /** Returns a value to propose here, or null. */
+  decide(now: Millis): Value | null {
+    const { builder, loop, queue, tracker } = this.#group;
+    const { replica } = loop;
+    loop.deadlines.clear('value');
+    if (replica === null) return null;
+    if (replica.membership.gid === null) return this.#firstValue(replica, now);
+    if (replica.canPropose && this.#hasLostInstances(replica)) return builder.sealOnly([]);
+    if (!queue.hasWork) return null;
+    const isForwarding = this.#forward(replica, now);
+    const mayPropose = replica.canPropose && tracker.hasQuorum(replica.membership);
+    const value = mayPropose ? this.#waitingValue(replica, isForwarding, now) : null;
+    if (value === null) this.#tryAgain(now);
+    return value;
+  }
+
+  /** Called instead of `decide` while the store is away, so that another node proposes for this one. */
+  passOn(now: Millis): void {
+    const { forwarder } = this.#group;
+    const substitute = forwarder.substitute(now);
+    if (substitute !== null) forwarder.forwardTo(substitute, now);
+    this.#tryAgain(now);
+  }
+
+  /** Returns the value for instance 0, which creates the cluster with this node as master. Proposals wait until it is chosen. */
+  #firstValue({ canPropose, membership }: Replica, now: Millis): Value | null {
+    const { bootstrap, builder, capabilities, firstGroups, lease, store, tracker } = this.#group;
+    if (!canPropose || !bootstrap.isDue(now) || !tracker.hasQuorum(membership)) return null;
+    const groups = firstGroups.filter((name) => name !== MAIN);
+    return builder.sealOnly([
+      { machine: MEMBERSHIP, ...jsonDraft(bootstrap.command(membership)) },
+      { machine: MASTER, ...jsonDraft(lease.acquisition(now)) },
+      ...groups.map((name) => ({ machine: GROUPS, ...jsonDraft({ op: 'add', name }) })),
+      { machine: SETTINGS, ...jsonDraft({ defaultKeepBytes: capabilities.keepBytes(keepBytesFor(store)) }) },
+    ]);
+  }
+
+  /**
+   * Whether the database of a machine has later instances than the log, and no other node has them: `paxmesh recover` has
+   * continued the log without them. They stay empty, because the machine would skip their commands.
+   */
+  #hasLostInstances({ membership, open }: Replica): boolean {
+    const { applied, databases } = this.#group.replicated;
+    if (applied >= databases.furthest || applied !== open - 1) return false;
+    return votersOf(membership).every(({ id }) => id === this.#group.self);
+  }
+
+  /** Sends the proposals that another node should propose. Returns whether there is such a node. */
+  #forward(replica: Replica, now: Millis): boolean {
+    const { forwarder, lease, queue } = this.#group;
+    const target = forwarder.target(replica, lease.state?.node ?? null, now);
+    if (target === null) queue.refuseWithoutRoom();
+    else forwarder.forwardTo(target, now);
+    return target !== null;
+  }
+
+  /** Returns a value with waiting commands, unless it should wait for more of them. */
+  #waitingValue(replica: Replica, isForwarding: boolean, now: Millis): Value | null {
+    const { builder, health, queue, replicated, rounds, time } = this.#group;
+    const { timeMs } = time;
+    const isApplied = replicated.applied === replica.open - 1 && replicated.isWhole && !health.isCorrupt;
+    const mayWait = isApplied && !isForwarding;
+    if (mayWait && this.#waits(now)) return null;
+    // Commands run on the state after the last instance. Only the lease does not wait for that.
+    const value = isApplied ? builder.seal(replica.open, timeMs, isForwarding) : builder.sealSystem(timeMs);
+    if (value === null) {
+      if (mayWait) this.#waits(now);
+      return null;
+    }
+    this.#isBusy = now - queue.lastApplied.at <= LINGER_MS;
+    time.proposed(value, timeMs);
+    rounds.proposed(replica.open, value);
+    return value;
+  }
+
+  /** Returns whether the next value waits for more commands, and sets the deadline for it. */
+  #waits(now: Millis): boolean {
+    const until = this.#group.builder.waitsUntil(now);
+    if (until !== null) this.#group.loop.deadlines.set('value', until);
+    return until !== null;
+  }
+
+  /** Some reasons for waiting end without an event, such as the pause after a refused forward. */
+  #tryAgain(now: Millis): void {
+    const { loop, queue } = this.#group;
+    if (!queue.hasWork) return;
+    // Without a quorum, the engine's own commands wait in all groups, for as long as the outage lasts.
+    loop.deadlines.setBy('value', queue.open.size === 0 ? sharedMoment(now + RETRY_MS, IDLE_RETRY_MS) : now + RETRY_MS);
+  }
+}

@@ -1,0 +1,106 @@
+// The unsettled proposals of callers and peers, wherever they are. Only this class changes their totals.
+import type { Command } from '../../../state/format/command.js';
+import { PaxmeshError } from '../../errors.js';
+import { PENDING_MAX } from '../../limits.js';
+import type { MemoryBudget } from '../../loop/memory-budget.js';
+import type { Proposal } from './proposal.js';
+
+export class OpenProposals {
+  readonly #memory: Pick<MemoryBudget, 'waitingBytes' | 'waitingBytesMax'>;
+  readonly #all = new Set<Proposal>();
+  /** The proposal of each command of this node's callers. */
+  readonly #bySequence = new Map<number, Proposal>();
+  #bytes = 0;
+  #calls = 0;
+  #locals = 0;
+  #forwarded = 0;
+
+  constructor(memory: Pick<MemoryBudget, 'waitingBytes' | 'waitingBytesMax'>) {
+    this.#memory = memory;
+  }
+
+  get size(): number {
+    return this.#all.size;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** How many calls are waiting. A forward counts as one. */
+  get calls(): number {
+    return this.#calls;
+  }
+
+  /** How many of the proposals came from other nodes. */
+  get forwarded(): number {
+    return this.#forwarded;
+  }
+
+  /** Whether any proposal must not be forwarded. */
+  get hasLocal(): boolean {
+    return this.#locals > 0;
+  }
+
+  [Symbol.iterator](): Iterator<Proposal> {
+    return this.#all.values();
+  }
+
+  /** Returns the proposal that has the command of a caller on this node. */
+  find(sequence: number): Proposal | undefined {
+    return this.#bySequence.get(sequence);
+  }
+
+  /** Throws overloaded. */
+  add(proposal: Proposal): void {
+    this.#checkLimits(proposal.bytes);
+    this.#enter(proposal);
+  }
+
+  /** Adds the command of one more call to a shared proposal. Throws overloaded. */
+  extend(proposal: Proposal, command: Command): void {
+    this.#checkLimits(command.bytes.length);
+    this.#count(proposal, -1);
+    proposal.commands.push(command);
+    proposal.bytes += command.bytes.length;
+    this.#count(proposal, 1);
+    this.#bySequence.set(command.id.sequence, proposal);
+  }
+
+  /** See Proposal.split. */
+  split(proposal: Proposal, count: number): Proposal {
+    this.#count(proposal, -1);
+    const rest = proposal.split(count);
+    this.#count(proposal, 1);
+    this.#enter(rest);
+    return rest;
+  }
+
+  /** Returns false if the proposal is settled already, or belongs to the engine. */
+  delete(proposal: Proposal): boolean {
+    if (!this.#all.delete(proposal)) return false;
+    this.#count(proposal, -1);
+    if (proposal.source.type === 'caller') for (const { id } of proposal.commands) this.#bySequence.delete(id.sequence);
+    return true;
+  }
+
+  #enter(proposal: Proposal): void {
+    this.#all.add(proposal);
+    this.#count(proposal, 1);
+    if (proposal.source.type === 'caller') for (const { id } of proposal.commands) this.#bySequence.set(id.sequence, proposal);
+  }
+
+  #count({ bytes, calls, isLocal, source }: Proposal, sign: 1 | -1): void {
+    this.#bytes += sign * bytes;
+    this.#memory.waitingBytes += sign * bytes;
+    this.#calls += sign * calls;
+    if (isLocal) this.#locals += sign;
+    if (source.type === 'peer') this.#forwarded += sign;
+  }
+
+  #checkLimits(bytes: number): void {
+    if (this.#calls >= PENDING_MAX || this.#memory.waitingBytes + bytes > this.#memory.waitingBytesMax) {
+      throw new PaxmeshError('overloaded', 'too many proposals are waiting on this node', { retryAfterMs: 1000 });
+    }
+  }
+}
