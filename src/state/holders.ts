@@ -1,5 +1,5 @@
-// Knows what each process holds, such as locks. A node that can prove that a process has ended takes it back before its
-// time is over. Only the node that proposes that needs the proof, so it's not part of the state.
+// Knows which work each process holds. A node that takes a process for dead gives its work to others before its time is over. That's a
+// guess, so it must only be used for work that can run twice. Only the node that proposes the change needs it, so it's not part of the state.
 
 export class Holders {
   /** Processes that have ended, as far as this node knows. */

@@ -74,6 +74,10 @@ function untilLost({ signal }: Lock): Promise<unknown> {
   return new Promise((resolve) => signal.addEventListener('abort', resolve));
 }
 
+function rethrow(error: unknown): never {
+  throw error;
+}
+
 /** Starts one loop of each kind. Those that wait for a lock get it in `finish`, which checks that all of them work. */
 async function startLoops({ paxmesh, name }: Program) {
   const held = await Promise.all(
@@ -119,7 +123,8 @@ async function startLoops({ paxmesh, name }: Program) {
     await Promise.all(held.map((lock) => lock.release()));
     await direct.kv.put(name, `${name} is back`);
     await direct.propose(`${name} is back`);
-    await pause(20_000);
+    // After refusals, a leader may be in a pause of half a minute.
+    await pause(40_000);
     assert.deepEqual(ended, {});
     assert.deepEqual([...done].sort(), ['follow', 'lock', 'next leader', 'once', 'semaphore', 'watch']);
     assert.deepEqual([term?.isHeld, mirror.get(name)], [true, `${name} is back`]);
@@ -176,7 +181,7 @@ test('all loops continue after a restart in silence, and after a long outage wit
 });
 
 for (const [code, status] of Object.entries({ unauthenticated: 401, 'group-not-found': 404 })) {
-  test(`${code} ends the loops when it has lasted for a minute`, async () => {
+  test(`${code} ends the loops other than lead when it has lasted for a minute`, async () => {
     await using program = new Program();
     const { ended } = await startLoops(program);
     await program.suffer(refusal(status, code), 55_000);
@@ -185,7 +190,7 @@ for (const [code, status] of Object.entries({ unauthenticated: 401, 'group-not-f
     await pause(55_000);
     assert.deepEqual(ended, {});
     await suffered;
-    const loops = ['leader', 'next leader', 'once', 'follow', 'watch', 'lock', 'semaphore'];
+    const loops = ['once', 'follow', 'watch', 'lock', 'semaphore'];
     assert.deepEqual(ended, Object.fromEntries(loops.map((loop) => [loop, code])));
   });
 }
@@ -201,12 +206,12 @@ test('a loop ends if no node has ever answered, or if its first request is refus
   const faults = { internal: NONSENSE['a 404 page'], unauthenticated: refusal(401, 'unauthenticated') };
   for (const [code, fault] of Object.entries(faults)) {
     const paxmesh = new Paxmesh({ fetch: async () => fault() });
-    const loops = [paxmesh.lead('x', untilLost), paxmesh.follow().next(), paxmesh.kv.mirror()];
+    const loops = [paxmesh.lead('x', untilLost, { onError: rethrow }), paxmesh.follow().next(), paxmesh.kv.mirror()];
     const ends = Promise.all(loops.map((loop) => assert.rejects(loop, { code })));
     assert.ok(await Promise.race([ends, pause(1000)]));
   }
   const nowhere = new Paxmesh({ urls: 'http://127.0.0.1:9999' });
-  await assert.rejects(nowhere.lead('x', untilLost), { code: 'unreachable' });
+  await assert.rejects(nowhere.lead('x', untilLost, { onError: rethrow }), { code: 'unreachable' });
   await assert.rejects(nowhere.kv.watch().next(), { code: 'unreachable' });
 });
 
@@ -243,18 +248,18 @@ test('a refusal ends a stream although another node is down', async () => {
   await assert.rejects(changes.next(), { code: 'unauthenticated' });
 });
 
-test('an awaited leader ends with the error of its function, and releases its lock', async () => {
+test('a leader ends when its onError throws, and releases its lock', async () => {
   await using program = new Program();
   const { paxmesh, name } = program;
   await paxmesh.kv.put(name, 1);
   let runs = 0;
   const run = ({ kv }: Lock) => kv.put(name, ++runs, { ifAbsent: true });
-  await assert.rejects(paxmesh.lead(name, run), { code: 'precondition-failed' });
+  await assert.rejects(paxmesh.lead(name, run, { onError: rethrow }), { code: 'precondition-failed' });
   assert.equal(await paxmesh.lead(name, () => 'returned at once'), 'returned at once');
   assert.deepEqual([runs, program.lines], [1, []]);
 });
 
-test('an awaited leader runs again after an outage, and after a loss that only the cluster knows', async () => {
+test('a leader runs again after an outage, and after a loss that only the cluster knows', async () => {
   await using program = new Program();
   const { paxmesh, name } = program;
   let runs = 0;
@@ -267,26 +272,28 @@ test('an awaited leader runs again after an outage, and after a loss that only t
   assert.deepEqual([await led, runs], [1, 3]);
 });
 
-test('a leader that nobody awaits prints each error, and runs again after a pause that grows to a minute', async () => {
+test('a leader prints each error even if it is awaited, and runs again after a pause that grows to a minute', async () => {
   await using program = new Program();
   const { paxmesh, name, lines } = program;
   let runs = 0;
-  void paxmesh.lead(name, () => {
-    throw ++runs % 2 === 1 ? new TypeError('a bug') : new PaxmeshError('precondition-failed', 'the key exists');
-  });
+  void paxmesh
+    .lead(name, () => {
+      throw ++runs % 2 === 1 ? new TypeError('a bug') : new PaxmeshError('precondition-failed', 'the key exists');
+    })
+    .then(() => undefined, assert.fail);
   await eventually('it has failed', () => runs === 3);
   await (await direct.lock(name, { waitMs: 1000 })).release();
-  await pause(3 * MINUTE);
+  await pause(2.5 * MINUTE);
   assert.equal(lines.length, runs);
   assert.deepEqual(
     lines.map((line) => Number(/again in (\d+) s/.exec(line)?.[1])),
     [1, 2, 4, 8, 16, 32, 60, 60],
   );
-  assert.match(lines[0] ?? '', /^lead n\d+ has failed, and tries again in 1 s: TypeError: a bug\n +at /);
+  assert.match(lines[0] ?? '', /^lead n\d+ has failed, and tries again in 1 s: TypeError: a bug at .*loops.test.*$/);
   assert.equal(lines[1], `lead ${name} has failed, and tries again in 2 s: the key exists`);
 });
 
-test('a leader that nobody awaits outlasts any refusal, even from its start', async () => {
+test('a leader outlasts any refusal, even from its start', async () => {
   await using program = new Program();
   const suffered = program.suffer(refusal(401, 'unauthenticated'), 5 * MINUTE);
   let leads = false;
@@ -299,15 +306,13 @@ test('a leader that nobody awaits outlasts any refusal, even from its start', as
   assert.equal(program.lines[0], `lead ${program.name} has failed, and tries again in 1 s: refused`);
 });
 
-test('a leader that nobody awaits gets a warning if it returns at once, and does not run again', async () => {
+test('a leader passes errors to onError instead of printing them, and ends when its function returns', async () => {
   await using program = new Program();
   const { paxmesh, name, lines } = program;
-  let runs = 0;
-  void paxmesh.lead(name, () => void runs++);
-  void paxmesh.lead(`${name}/slow`, () => pause(2000));
-  await pause(2 * MINUTE);
-  assert.deepEqual([runs, lines.length], [1, 1]);
-  assert.match(lines[0] ?? '', /^lead n\d+ has ended, because its function returned immediately; .*timer/);
+  const errors: unknown[] = [];
+  const run = () => (errors.length < 2 ? Promise.reject(errors.length) : 'done');
+  assert.equal(await paxmesh.lead(name, run, { onError: (error) => errors.push(error) }), 'done');
+  assert.deepEqual([errors, lines], [[0, 1], []]);
 });
 
 test('once does not repeat finished work because of an outage', async () => {

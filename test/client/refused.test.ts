@@ -61,7 +61,7 @@ test('when a token is removed, everything that used it says so, and the process 
     new Promise((resolve) => signal.addEventListener('abort', resolve));
   try {
     paxmesh.lead('alone', untilLost);
-    paxmesh.lead('awaited', untilLost).catch(note('lead'));
+    paxmesh.lead('strict', untilLost, { onError: (error) => Promise.reject(error) }).catch(note('lead'));
     const read = async (stream: AsyncIterable<unknown>) => {
       for await (const _ of stream);
     };

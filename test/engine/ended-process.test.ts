@@ -1,63 +1,63 @@
-// A proxy that resets and refuses connections looks like the end of a process. Others must not get its locks while it still
-// relies on them.
+// A proxy that resets and refuses connections looks like the end of a process. Others may then take its jobs, but never its locks.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { ALONE_CHECK_MS } from '../../src/engine/limits.js';
 import { Cluster } from '../sim/cluster.js';
 
-const TTL_MS = 600_000;
+const TTL_MS = 60_000;
 
-const acquire = (cluster: Cluster, id: string) => {
-  const group = cluster.group(id);
-  const bytes = Buffer.from(JSON.stringify({ op: 'acquire', name: 'l', owner: id, ttlMs: TTL_MS }));
-  return cluster.result(
-    group.proposals.submit({ machine: 'lock', encoding: 'json', bytes }, { process: group.process }),
-  );
-};
-const isFree = (cluster: Cluster, id: string) => cluster.group(id).machines.present('lock', { name: 'l' }) === null;
+/** Returns a function that says whether the node has taken this process for dead. */
+function watchEnd({ mock }: TestContext, cluster: Cluster, node: string, process: string | undefined): () => boolean {
+  const ended = mock.method(cluster.node(node).main.components.replicated.features, 'processEnded');
+  return () => ended.mock.calls.some((call) => call.arguments[0] === process);
+}
 
-test('a lock is free soon after its process was killed', async () => {
-  for (const place of [0, 1]) {
+test('a lock lasts for its time, although its process is taken for dead or has restarted', async (t) => {
+  for (const restarts of [false, true]) {
     const cluster = await Cluster.start();
     const { master, others } = cluster;
-    const [killed, left] = [[master, ...others][place] as string, others[1] as string];
-    await acquire(cluster, killed);
-    cluster.refuse(killed, cluster.ids);
-    cluster.kill(killed);
+    const [holder = ''] = others;
+    const { proposals, process } = cluster.group(holder);
+    const hasEnded = watchEnd(t, cluster, master, process);
+    const isFree = () => cluster.group(master).machines.present('lock', { name: 'l' }) === null;
+    const bytes = Buffer.from(JSON.stringify({ op: 'acquire', name: 'l', owner: holder, ttlMs: TTL_MS }));
+    await cluster.result(proposals.submit({ machine: 'lock', encoding: 'json', bytes }, { process }));
+    if (!restarts) cluster.refuse(holder, cluster.ids);
+    cluster.kill(holder);
+    if (restarts) await cluster.startNode(holder);
     await cluster.run(5000);
-    assert.ok(isFree(cluster, left), killed);
+    assert.ok(hasEnded());
+    await cluster.run(TTL_MS - 10_000);
+    assert.ok(!isFree());
+    await cluster.until('the lock has expired', isFree);
   }
 });
 
-test('a process that only one node takes for dead keeps its locks', async () => {
+test('a process that only one node has lost is not taken for dead', async (t) => {
   const cluster = await Cluster.start();
   const { master, others } = cluster;
-  const [holder = ''] = others;
-  await acquire(cluster, holder);
-  cluster.refuse(holder, [master]);
+  const [worker = ''] = others;
+  const hasEnded = watchEnd(t, cluster, master, cluster.group(worker).process);
+  cluster.refuse(worker, [master]);
   for (let checks = 0; checks < 100; checks++) {
     await cluster.run(ALONE_CHECK_MS);
-    assert.ok(!cluster.node(holder).mustGiveUp());
+    assert.ok(!cluster.node(worker).mustGiveUp());
   }
-  assert.ok(!isFree(cluster, master));
+  assert.ok(!hasEnded());
 });
 
-test('a process that is taken for dead gives up its locks before others can have them', async () => {
+test('a process gives up its jobs before it is taken for dead, and continues under another name', async (t) => {
   const cluster = await Cluster.start();
   const { master, others } = cluster;
-  const [holder = ''] = others;
-  await acquire(cluster, holder);
-  cluster.refuse(holder, cluster.ids);
+  const [worker = ''] = others;
+  const { process } = cluster.group(worker);
+  const hasEnded = watchEnd(t, cluster, master, process);
+  cluster.refuse(worker, cluster.ids);
   let hasGivenUp = false;
-  while (!isFree(cluster, master)) {
-    hasGivenUp ||= cluster.node(holder).mustGiveUp();
+  while (!hasEnded()) {
+    hasGivenUp ||= cluster.node(worker).mustGiveUp();
     await cluster.run(ALONE_CHECK_MS);
   }
-  assert.ok(hasGivenUp, 'the lock is free, and its process believes in it');
-  // From now on, it is known by another name.
-  cluster.reconnect(holder);
-  await cluster.until('it has noticed', () => isFree(cluster, holder));
-  await acquire(cluster, holder);
-  await cluster.run(20_000);
-  assert.ok(!isFree(cluster, master));
+  assert.ok(hasGivenUp);
+  assert.notEqual(cluster.group(worker).process, process);
 });

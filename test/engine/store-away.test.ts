@@ -55,7 +55,9 @@ test('a command gets its outcome even if the one before it in the same call gets
   await cluster.run(50);
   cluster.isLost = () => false;
   cluster.reconnect(id);
-  const results = (await cluster.result(call)).map((each) => ('result' in each ? each.result : (each as PaxmeshError).outcome));
+  const results = (await cluster.result(call)).map((each) =>
+    'result' in each ? each.result : (each as PaxmeshError).outcome,
+  );
   assert.deepEqual(results, ['unknown', 2, 'unknown']);
 });
 

@@ -43,8 +43,8 @@ const RETRIES = 30;
 const RELEASE_MS = 5000;
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** Leases that this process has or has requested. Tests move their time, and its node ends them when others may have them. */
-export const leases = new Set<Pick<Lease, 'gid' | 'skip'> & Partial<Lease>>();
+/** Leases that this process has or has requested. Only `createTestNode` uses this, to move their time. */
+export const leases = new Set<Pick<Lease, 'gid' | 'skip'>>();
 
 /** A lock, as its holder sees it. */
 export class Lease {
@@ -84,7 +84,7 @@ export class Lease {
     try {
       const { result } = await requests.command<Granted>(command, { signal });
       const lease = new Lease(requests, { ...terms, holding: grantedOf(holding, result) }, result, since);
-      if (since.elapsedMs >= ttlMs * PROMPT_SHARE && since.elapsedMs < Number.POSITIVE_INFINITY) {
+      if (since.elapsedMs >= ttlMs * PROMPT_SHARE) {
         // The lock may have been granted a while ago, so it must be renewed to find out how long it is valid.
         try {
           await lease.#renew();
@@ -93,16 +93,11 @@ export class Lease {
           throw error;
         }
       }
-      if (since.elapsedMs < Number.POSITIVE_INFINITY) {
-        void lease.#keep();
-        return lease;
-      }
-      // This process was cut off before it got the lock, so others may take the lock from it.
-      await lease.release();
+      void lease.#keep();
+      return lease;
     } finally {
       leases.delete(requested);
     }
-    return Lease.acquire(requests, terms, lock);
   }
 
   /** Name of the lock. */

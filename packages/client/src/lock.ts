@@ -53,7 +53,10 @@ export class Lock extends Operations implements AsyncDisposable {
     return this.#lease.isHeld;
   }
 
-  /** Fires when the lock is released or lost, and always before another owner can acquire it. */
+  /**
+   * Fires when the lock is released or lost, a tenth of `ttlMs` before another owner can acquire it. If this process was frozen or
+   * blocked at that time, it fires as soon as the process runs again.
+   */
   get signal(): AbortSignal {
     return this.#lease.signal;
   }
@@ -71,8 +74,8 @@ export class Lock extends Operations implements AsyncDisposable {
 interface LockKind {
   /** The size of a semaphore, whose locks are `name/0`, `name/1` and so on. */
   readonly places?: number;
-  /** Only for `lead`, which handles each refusal itself if it isn't awaited. */
-  readonly leader?: { readonly retries: Retries; readonly isAwaited: () => Promise<boolean> };
+  /** Only for `lead` and `once`, whose retries continue from one lock to the next. */
+  readonly leader?: { readonly retries: Retries; readonly outlastsRefusals: boolean };
 }
 
 /** Throws lock-held if no lock is free within `waitMs`. Until then, it also waits for the end of an outage. */
@@ -107,7 +110,7 @@ export async function acquireLock(
         requestMs = REQUEST_MS_MAX;
         continue;
       }
-      if (isRefusal(error) && (await leader?.isAwaited()) === false) throw error;
+      if (isRefusal(error) && leader?.outlastsRefusals === false) throw error;
       // A proxy's 502 shows that the address is right, although no node has answered yet.
       if (leader === undefined || !(isForeign(error) && isOutage(error))) retries.check(error);
       await pause(Math.min(RETRY_MS, deadline.leftMs), terms.signal);

@@ -1,9 +1,10 @@
 import type { CallOptions, Requests } from './connection.js';
-import { isPaxmeshError } from './errors.js';
+import { isPassing, isPaxmeshError } from './errors.js';
 import { KeyValues } from './kv.js';
-import { lead } from './lead.js';
+import { type Loop, lineOf, runLocked } from './lead.js';
 import type { Lock } from './lock.js';
 import { checkFunction, checkName, checkOptions } from './options.js';
+import { warn } from './platform.js';
 
 export interface OnceOptions extends CallOptions {
   /** How long the cluster remembers the name. Default: 90 days. */
@@ -16,6 +17,8 @@ export interface OnceOptions extends CallOptions {
 }
 
 const TTL_MS = 90 * 24 * 3600 * 1000;
+/** If the lock is granted, but the work keeps ending in an outage, a line says so before this pause. */
+const REPORTED_PAUSE_MS = 16_000;
 const OPTIONS = { ttlMs: true, takeOver: true, timeoutMs: true, signal: true } as const;
 
 /**
@@ -44,8 +47,20 @@ export async function once(
       await term.kv.put(key, { doneAt: new Date().toISOString() }, { ttlMs, ...call });
       return true;
     };
-    const caller = { what: `once ${name}`, isAwaited: async () => true };
-    return (await lead(requests, key, runUntilDone, { signal: call.signal }, caller)) ?? false;
+    const what = `once ${name}`;
+    const failed: Loop['failed'] = ({ error, hasRun, pauseMs }) => {
+      if (!hasRun || !isPassing(error)) throw error;
+      if (pauseMs === REPORTED_PAUSE_MS) warn(`${what} keeps failing: ${lineOf(error)}`);
+    };
+    return (
+      (await runLocked(
+        requests,
+        key,
+        runUntilDone,
+        { signal: call.signal },
+        { what, outlastsRefusals: true, failed },
+      )) ?? false
+    );
   }
   try {
     const claim = { claimedAt: new Date().toISOString() };

@@ -1,5 +1,4 @@
 import type { Requests } from './connection.js';
-import { LEAD_OPTIONS, type LeadOptions } from './lead.js';
 import { acquireLock, type Lock, type LockOptions } from './lock.js';
 import { checkFunction, checkName, checkNumber, checkOptions } from './options.js';
 
@@ -20,9 +19,12 @@ export class Semaphore {
   }
 
   /** Waits for a place, runs `run` in it, and returns its result. `place.signal` fires if the place is lost. */
-  async run<Result>(run: (place: Lock) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
+  async run<Result>(
+    run: (place: Lock) => Result | Promise<Result>,
+    options: Omit<LockOptions, 'waitMs'> = {},
+  ): Promise<Result> {
     checkFunction('run', run);
-    checkOptions(options, LEAD_OPTIONS);
+    checkOptions(options, { ttlMs: true, owner: true, signal: true });
     const place = await this.acquire({ ...options, waitMs: Number.POSITIVE_INFINITY });
     try {
       return await run(place);

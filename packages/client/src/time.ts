@@ -78,14 +78,13 @@ export class Stopwatch {
   }
 }
 
-/** Rejects with `aborted` as soon as the signal fires. If `keepsAlive` is false, the process can exit during the pause. */
-export function pause(ms: number, signal?: AbortSignal, keepsAlive = true): Promise<void> {
+/** Rejects with `aborted` as soon as the signal fires. */
+export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     const timer = clock.setTimeout(() => {
       forget();
       resolve();
     }, ms);
-    if (!keepsAlive) (timer as { unref?(): void }).unref?.();
     const forget = onAbort(signal, () => {
       clock.clearTimeout(timer);
       reject(aborted(signal));

@@ -17,7 +17,10 @@ import type { ValueBuilder } from './value-builder.js';
 
 /** What this component uses. */
 interface Uses
-  extends Pick<GroupComponents, 'capabilities' | 'lease' | 'loop' | 'replicated' | 'rounds' | 'self' | 'store' | 'time' | 'tracker'> {
+  extends Pick<
+    GroupComponents,
+    'capabilities' | 'lease' | 'loop' | 'replicated' | 'rounds' | 'self' | 'store' | 'time' | 'tracker'
+  > {
   readonly bootstrap: Bootstrap;
   readonly builder: ValueBuilder;
   /** The groups that a new cluster starts with. */

@@ -87,7 +87,8 @@ export class OpenProposals {
   #enter(proposal: Proposal): void {
     this.#all.add(proposal);
     this.#count(proposal, 1);
-    if (proposal.source.type === 'caller') for (const { id } of proposal.commands) this.#bySequence.set(id.sequence, proposal);
+    if (proposal.source.type === 'caller')
+      for (const { id } of proposal.commands) this.#bySequence.set(id.sequence, proposal);
   }
 
   #count({ bytes, calls, isLocal, source }: Proposal, sign: 1 | -1): void {
