@@ -83,8 +83,9 @@ export async function* frames<Frame>(
     } catch (error) {
       if (signal.aborted) return;
       if (newHistory(error) !== null) {
-        // The caller's position is no longer valid. A watch then gets the complete current state.
-        if (request().query?.['watch'] !== true) throw error;
+        // The caller's position is no longer valid. A watch of the state can start over, but a reader that names its history can't.
+        const { watch, gid } = request().query ?? {};
+        if (watch !== true || gid !== undefined) throw error;
       } else {
         retries.failed(error);
         if (reports !== undefined && isReported) reports.add(error);
