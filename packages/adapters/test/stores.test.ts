@@ -198,10 +198,11 @@ test('a cache that was made before its node is used from its first moment', asyn
   assert.equal(await cache.get('x'), 2);
 });
 
-test('programs with require get the adapters, too', () => {
+test('programs with require get the same adapters as those with import', async () => {
   const require = createRequire(import.meta.url);
-  assert.equal(require('@paxmesh/adapters/keyv').KeyvPaxmesh, KeyvPaxmesh);
-  assert.equal(require('@paxmesh/adapters/express-session').SessionStore, SessionStore);
-  assert.equal(require('@paxmesh/adapters/express-rate-limit').RateLimitStore, RateLimitStore);
-  assert.equal(typeof require('@paxmesh/adapters/socket.io').createAdapter, 'function');
+  for (const name of ['keyv', 'express-session', 'express-rate-limit', 'socket.io']) {
+    const imported = Object.entries(await import(`@paxmesh/adapters/${name}`));
+    assert.ok(imported.length > 0);
+    for (const [member, value] of imported) assert.equal(require(`@paxmesh/adapters/${name}`)[member], value);
+  }
 });
