@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { Paxmesh, PaxmeshError } from '../../packages/client/src/index.js';
 import { parseCount, parseOptions, print } from '../../scripts/program.js';
 import { Random } from '../../src/core/random.js';
-import type { GroupStatus, InstanceView } from '../../src/engine/views.js';
+import type { GroupStatus, InstancePage, InstanceView } from '../../src/engine/views.js';
 import { Cluster } from '../cluster/cluster.js';
 import { Load } from '../cluster/load.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
@@ -93,9 +93,7 @@ async function run(): Promise<void> {
   while (cluster.nodes.length < parseCount('servers', values.servers)) await join();
   for (const name of names) await change('POST', '', { name, members: 3 }, 'group-exists');
   const loads = names.map((group) =>
-    [true, false].map(
-      (retries) => new Load({ urls, group, retries, clients: 1, thinkMs, rotates: true, hasKeys: true }),
-    ),
+    [true, false].map((retries) => new Load({ urls, group, retries, clients: 1, thinkMs, rotates: true })),
   );
   const counters = Promise.all(names.map(count));
   const counts = new Map<string, number>();
@@ -127,13 +125,11 @@ async function verify(group: string, loads: readonly Load[], { acknowledged, unk
   const sum = (await kv.get<number>('counter')) ?? 0;
   const isRight = sum >= acknowledged && sum <= acknowledged + unknown;
   assert.ok(isRight, `${group} has counted ${sum}, after ${acknowledged} acknowledged and ${unknown} unknown`);
-  const etags = new Map<string, string>();
-  for await (const { key, etag } of kv.list()) etags.set(key, etag);
+  const places = await placesIn(group);
   for (const { value, outcome } of loads.flatMap(({ calls }) => calls)) {
-    // A second copy of the command would have changed the ETag.
-    const expected = outcome.type === 'acknowledged' ? `"${outcome.instanceId}.${outcome.index}"` : undefined;
+    const expected = outcome.type === 'acknowledged' ? `${outcome.instanceId}.${outcome.index}` : undefined;
     if (outcome.type !== 'unknown')
-      assert.equal(etags.get(value), expected, `${group}: ${value} ${JSON.stringify(outcome)}`);
+      assert.equal(places.get(value), expected, `${group}: ${value} ${JSON.stringify(outcome)}`);
   }
   // The checksum of an instance covers the whole log before it.
   await eventually(`the members of ${group} have the same log`, async () => {
@@ -147,6 +143,27 @@ async function verify(group: string, loads: readonly Load[], { acknowledged, unk
     assert.ok(checksums.size <= 1, `the members of ${group} differ at instance ${applied}`);
     return members.length > 0 && answers.every(({ checksum }) => checksum !== undefined);
   });
+}
+
+/** Returns where each value is in the log. The retention covers the whole run, so the values must have moved with their group. */
+async function placesIn(group: string): Promise<ReadonlyMap<string, string>> {
+  type Page = Pick<InstancePage, 'next' | 'lastChosen'> & {
+    readonly items: readonly { instanceId: number; values: readonly { index: number; value: unknown }[] }[];
+  };
+  const places = new Map<string, string>();
+  for (let from = 0, isAtEnd = false; !isAtEnd; ) {
+    const answer = await fetch(`${anyOf(urls)}/v1/groups/${group}/instances?machines=log&limit=1000&from=${from}`);
+    assert.equal(answer.status, 200, `${group} cannot be read from ${from} on`);
+    const { items, next, lastChosen } = (await answer.json()) as Page;
+    for (const { instanceId, values } of items) {
+      for (const { index, value } of values) {
+        assert.ok(!places.has(JSON.stringify(value)), `${group} has ${JSON.stringify(value)} twice`);
+        places.set(JSON.stringify(value), `${instanceId}.${index}`);
+      }
+    }
+    [from, isAtEnd] = [next, next > lastChosen];
+  }
+  return places;
 }
 
 /** Adds to a key with the client, which repeats each call until it knows the outcome, or its time is over. */

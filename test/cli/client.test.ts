@@ -109,6 +109,23 @@ describe('a client command', () => {
     assert.match(stdout, / c +voter +up +http:\/\/c {2}7 {2}the store is full$/m);
   });
 
+  test('shows a store that fills up, values that are being copied, and a loss that another node has noticed', async () => {
+    const member = { id: 'c', url: 'http://c', role: 'voter', live: true, lastChosen: 7, needsReadmission: false };
+    const store = { available: true, warnings: ['the store is nearly full (81 %)'] };
+    const well = { halted: null, master: { node: 'a', expiresInMs: 1 }, members: [member], store, checks: [] };
+    const copied = { ...well, group: 'events', members: [{ ...member, missingBytes: 3 * 2 ** 20 }] };
+    const lost = { ...well, group: 'main', store: { available: true, warnings: ['values-lost: no member has them'] } };
+    const url = await nodeWith({
+      '/v1/groups': { groups: [{ ...well, group: 'main' }, copied] },
+      '/v1/node': { id: 'a', url: 'http://a', version: '0', store: { kind: 'embedded', warnings: [] } },
+      '/v1/cluster': { nodes: [{ id: 'c', reachable: true, state: null, protocol: null, groups: [lost] }] },
+    });
+    const { stdout } = await paxmesh(['status', '--url', url]);
+    assert.match(stdout, /healthy: main\n {2}the store is nearly full \(81 %\)$/m);
+    assert.match(stdout, / {2}7 {2}3 MB of values left to copy$/m);
+    assert.match(stdout, /^group main: values-lost/m);
+  });
+
   test('shows the cluster as a node with a master sees it, not as one that is cut off', async () => {
     const seenBy = (id: string, master: string | null) => {
       const group = { group: 'main', halted: null, master: { node: master }, members: [], store: { warnings: [] } };

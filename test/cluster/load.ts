@@ -16,7 +16,7 @@ export interface Call {
 export interface LoadOptions {
   readonly urls: readonly string[];
   readonly group?: string;
-  /** Makes each value a key, which stays when the log is trimmed. */
+  /** Makes each value a key. */
   readonly hasKeys?: boolean;
   readonly clients?: number;
   /** Sends each value to the next node. */

@@ -28,3 +28,18 @@ test('guests have no vote, so they do not replace a majority', async () => {
     );
   }
 });
+
+test('a guest stores little of the log, even while trimming is paused, and reads older changes of keys from its host', async () => {
+  const cluster = await Cluster.start({ nodes: ['a'] });
+  await cluster.startGuest('guest', 'a');
+  const { checkpoints, log, proposals } = cluster.group('guest');
+  await cluster.result(checkpoints.setRetention({ trimming: 'paused' }));
+  const ids: number[] = [];
+  while (ids.length < 25) {
+    const put = jsonDraft({ op: 'put', key: 'k', value: `${ids.length}`.padEnd(60_000, 'x') });
+    ids.push((await cluster.result(proposals.submit({ machine: 'kv', ...put }))).instanceId);
+  }
+  const [first = 0] = ids;
+  await cluster.until('the guest has deleted the first one', () => cluster.disk('guest').first > first);
+  assert.equal((await cluster.result(log.instance(first))).values[0]?.machine, 'kv');
+});

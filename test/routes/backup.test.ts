@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { PaxmeshError } from '../../src/engine/errors.js';
+import type { BackupOptions } from '../../src/engine/fleet/backup.js';
 import { readTokens } from '../../src/node/config/parsers.js';
 import { buildEdge, type Edge } from '../helper.js';
 
@@ -24,6 +25,17 @@ describe('a backup over HTTP', () => {
     assert.deepEqual([answer.statusCode, answer.body], [200, 'all of it']);
     assert.equal(answer.headers['content-type'], 'application/octet-stream');
     assert.equal((await edge.app.inject({ method: 'HEAD', url: '/v1/backup' })).statusCode, 404);
+  });
+
+  it('a backup is only partial on request', async () => {
+    const asked: unknown[] = [];
+    const { backup } = edge.node;
+    edge.node.backup = (options?: BackupOptions) => {
+      asked.push(options?.isPartial === true);
+      return backup.call(edge.node);
+    };
+    for (const query of ['', '?partial=true']) await edge.app.inject(`/v1/backup${query}`);
+    assert.deepEqual(asked, [false, true]);
   });
 
   it('a backup is read no faster than the client takes it', async () => {
