@@ -99,9 +99,9 @@ export class LogWriter {
   }
 
   /** Writes one flush. Resolves when it is on disk. */
-  async append(batch: readonly GroupWrites[]): Promise<void> {
+  append(batch: readonly GroupWrites[]): Promise<void> {
     for (const writes of batch) this.#start.state.compile(writes, this.#frame);
-    if (!this.#frame.isEmpty) await this.#write('flush', batch);
+    return this.#frame.isEmpty ? Promise.resolve() : this.#write('flush', batch);
   }
 
   /** Writes records again that an older segment holds. */
@@ -158,7 +158,8 @@ export class LogWriter {
     const frame = this.#frame.finish(seed, this.#last.flush + 1, this.#last.sum, role);
     const replay = (): void => state.replay(frame.entries, (entry) => contentOf(frame, entry));
     const end = this.#position + frame.bytes.length;
-    if (end > segmentEnd || this.#keepsLargeSegment(segmentEnd) || !(await this.#files.reserve(end))) {
+    const fits = end <= segmentEnd && !this.#keepsLargeSegment(segmentEnd);
+    if (!fits || (end > this.#files.ready && !(await this.#files.reserve(end)))) {
       replay();
       return this.begin(recordsOf(frame), batch);
     }

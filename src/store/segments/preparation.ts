@@ -67,6 +67,10 @@ export class Preparation implements SegmentFiles {
     return prepared.file;
   }
 
+  get ready(): number {
+    return this.#current?.ready ?? 0;
+  }
+
   async reserve(end: number): Promise<boolean> {
     const current = this.#current;
     if (current === null) return false;

@@ -14,6 +14,8 @@ export interface SegmentSizes {
 export interface SegmentFiles {
   /** The reason why the log cannot grow, or null. */
   readonly failure: Error | null;
+  /** The current segment can be written up to here without `reserve`. */
+  readonly ready: number;
   /** Opens the file of segment `number`, which has space for `bytes`. Closes the file of the previous segment. */
   begin(number: number, bytes: number): Promise<DiskFile>;
   /** Returns whether the current segment can be written up to `end`. Waits while the file grows. */
@@ -29,6 +31,7 @@ export interface SegmentFiles {
 /** On a disk that never gets full, files simply grow. */
 export class GrowingFiles implements SegmentFiles {
   readonly failure = null;
+  readonly ready = Number.POSITIVE_INFINITY;
   readonly #disk: Disk;
   #current: DiskFile | null = null;
 
