@@ -2,16 +2,17 @@
 // `node dist/bench/followers.js [another built checkout]`
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { loadavg } from 'node:os';
 import { WebSocket } from 'ws';
-import { Missing } from './installed.js';
+import { print } from '../scripts/program.js';
+import { median, ms, quantile, table } from './figures.js';
+import { ifInstalled } from './installed.js';
 import { startJetStream } from './jetstream.js';
 import { cpuMs, Processes, ROOT, startPaxmesh } from './process.js';
 
 const FOLLOWERS = 500;
 const COMMITS = 100;
 /** The first round only warms up. */
-const ROUNDS = 6;
+const ROUNDS = 4;
 
 interface System {
   readonly children: readonly ChildProcess[];
@@ -19,17 +20,12 @@ interface System {
   follow(seen: (text: string) => void): Promise<void>;
 }
 
-const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 const processes = new Processes();
 try {
   const systems = new Map<string, System>([['Paxmesh', await paxmesh(ROOT)]]);
   for (const root of process.argv.slice(2)) systems.set(root, await paxmesh(root));
-  try {
-    systems.set('JetStream', await startJetStream(processes));
-  } catch (error) {
-    if (!(error instanceof Missing)) throw error;
-    print(`JetStream is left out: ${error.message}`);
-  }
+  const jetStream = await ifInstalled('JetStream', () => startJetStream(processes));
+  if (jetStream !== null) systems.set('JetStream', jetStream);
   const runs = [];
   for (const [name, system] of systems) {
     runs.push({ name, run: await withFollowers(system), costs: [] as number[], delays: [] as number[] });
@@ -42,12 +38,10 @@ try {
       for (const delay of result.delays) delays.push(delay);
     }
   }
-  print('| | processor time for a commit | delay: median | 99 % | slowest |\n|---|---|---|---|---|');
-  for (const { name, costs, delays } of runs) {
-    const figures = [quantile(costs, 0.5), ...[0.5, 0.99, 1].map((share) => quantile(delays, share))];
-    print(`| ${name} | ${figures.map((ms) => `${ms.toFixed(1)} ms`).join(' | ')} |`);
-  }
-  print(`\nload ${loadavg()[0]?.toFixed(1)}`);
+  const rows = runs.map(({ name, costs, delays }) => {
+    return [name, ms(median(costs)), ...[0.5, 0.99, 1].map((share) => ms(quantile(delays, share)))];
+  });
+  print(table([['', 'processor time', 'median delay', '99 %', 'slowest'], ...rows]));
 } finally {
   await processes.end();
 }
@@ -87,9 +81,4 @@ async function withFollowers({ children, append, follow }: System) {
     }
     return { cpuMs: (cpuMs(children) - before) / COMMITS, delays };
   };
-}
-
-function quantile(values: readonly number[], share: number): number {
-  const sorted = Float64Array.from(values).sort();
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
 }

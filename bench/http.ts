@@ -1,101 +1,119 @@
-// Commits per second over HTTP: three Paxmesh nodes with the embedded store and with Redis, bare Fastify, and three etcd nodes if
-// etcd is installed. Values of 100 bytes. The systems take turns within each round, and the medians are printed.
-// `node dist/bench/http.js [rounds] [seconds]`
-import { spawnSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+// Commits over the network, beside etcd and JetStream: with plain HTTP requests, and with each system's client for Node.js. Values have
+// 100 bytes, and go to the leader. The systems take turns within each round. `node dist/bench/http.js [rounds] [seconds]`
+import type { ChildProcess } from 'node:child_process';
+import { Paxmesh } from '../packages/client/src/index.js';
+import { print } from '../scripts/program.js';
+import { cellsOf, quantile, ROUND_COLUMNS, type Round, table } from './figures.js';
 import { type LoadOptions, type LoadResult, load } from './http-load.js';
-import { type Cluster, cpuMs, freePorts, Processes, startEtcd, startPaxmesh, until } from './process.js';
+import { client, ifInstalled, program } from './installed.js';
+import { startJetStream } from './jetstream.js';
+import { type Cluster, cpuMs, Processes, startEtcd, startPaxmesh } from './process.js';
 
 const ROUNDS = Number(process.argv[2] ?? 3);
-const DURATION_MS = Number(process.argv[3] ?? 3) * 1000;
-const CONNECTIONS = [1, 64, 256];
-/** Long enough to compile all code, also with one connection. */
-const WARM_UP_MS = 6000;
-const VALUE = JSON.stringify({ text: 'x'.repeat(89) });
+const DURATION_MS = Number(process.argv[3] ?? 1.5) * 1000;
+/** Many callers come first, because they warm up the code for one caller, which would take minutes by itself. */
+const CALLERS = [64, 1];
+const WARM_UP_MS = 4000;
+const VALUE = 'x'.repeat(100);
+const JSON_TYPE = { 'content-type': 'application/json' };
 
 interface Contestant {
   readonly name: string;
-  readonly cluster: Cluster;
-  readonly request: Pick<LoadOptions, 'path' | 'headers' | 'body' | 'status'>;
+  readonly children: readonly ChildProcess[];
+  run(callers: number, durationMs: number): Promise<LoadResult>;
 }
 
-interface Measured extends LoadResult {
-  readonly cpuMsPer10k: number;
-}
-
-const has = (command: string) => spawnSync(command, ['--version'], { stdio: 'ignore' }).status === 0;
-
-const proposal = {
-  path: '/v1/groups/main/proposals',
-  headers: { 'content-type': 'application/json' },
-  body: VALUE,
-  status: 201,
-};
 const processes = new Processes();
 try {
-  const contestants: Contestant[] = [
-    { name: 'bare fastify', cluster: await startBare(), request: proposal },
-    { name: 'paxmesh embedded', cluster: await startPaxmesh(processes, 'embedded'), request: proposal },
-  ];
-  if (has('redis-server')) {
-    contestants.push({ name: 'paxmesh redis', cluster: await startPaxmesh(processes, 'redis'), request: proposal });
-  }
-  if (has('etcd')) {
-    const key = Buffer.from('bench').toString('base64');
-    const body = JSON.stringify({ key, value: Buffer.from('x'.repeat(100)).toString('base64') });
-    const put = { path: '/v3/kv/put', headers: { 'content-type': 'application/json' }, body, status: 200 };
-    contestants.push({ name: 'etcd', cluster: await startEtcd(processes), request: put });
-  } else print('etcd is not installed: not compared');
-  for (const connections of CONNECTIONS) await compare(contestants, connections);
+  const files = await startPaxmesh(processes, 'embedded');
+  const redis = await ifInstalled('Redis', () => {
+    program('redis-server');
+    return startPaxmesh(processes, 'redis');
+  });
+  const etcd = await ifInstalled('etcd', () => {
+    program('etcd');
+    return startEtcd(processes);
+  });
+  const proposal = { path: '/v1/groups/main/proposals', body: JSON.stringify(VALUE), status: 201 };
+  const put = { path: '/v3/kv/put', body: JSON.stringify({ key: btoa('bench'), value: btoa(VALUE) }), status: 200 };
+  await compare('with plain HTTP', [
+    etcd && overHttp('etcd, JSON gateway', etcd, put),
+    overHttp('Paxmesh, files', files, proposal),
+    redis && overHttp('Paxmesh, Redis', redis, proposal),
+  ]);
+  const paxmesh = new Paxmesh({ urls: leaderOf(files).origin });
+  await compare('with its client', [
+    etcd && (await ifInstalled('etcd over gRPC', () => etcdClient(etcd))),
+    await ifInstalled('JetStream', async () => {
+      const { children, append } = await startJetStream(processes);
+      return withCalls('JetStream', children, () => append(VALUE));
+    }),
+    withCalls('Paxmesh, files', files.children, () => paxmesh.propose(VALUE)),
+  ]);
 } finally {
   await processes.end();
 }
+process.exit();
 
-async function compare(contestants: readonly Contestant[], connections: number): Promise<void> {
-  const results = new Map<string, Measured[]>(contestants.map(({ name }) => [name, []]));
-  for (let round = 0; round <= ROUNDS; round++) {
-    for (const { name, cluster, request } of contestants) {
-      const target = cluster.urls[cluster.leader];
-      if (target === undefined) throw new RangeError('no leader');
-      const before = cpuMs(cluster.children);
-      const durationMs = round === 0 ? WARM_UP_MS : DURATION_MS;
-      const result = await load({ ...request, targets: [target], connections, durationMs });
-      const cpuMsPer10k = ((cpuMs(cluster.children) - before) / result.count) * 10_000;
-      // The first round warms up.
-      if (round > 0) results.get(name)?.push({ ...result, cpuMsPer10k });
+/** The first contestant is the reference for the ratios. */
+async function compare(title: string, given: readonly (Contestant | null)[]): Promise<void> {
+  const contestants = given.filter((contestant) => contestant !== null);
+  const rows: string[][] = [];
+  for (const callers of CALLERS) {
+    const rounds = contestants.map((): Round[] => []);
+    for (let round = -1; round < ROUNDS; round++) {
+      for (const [index, { name, children, run }] of contestants.entries()) {
+        const before = cpuMs(children);
+        const result = await run(callers, round < 0 ? WARM_UP_MS : DURATION_MS);
+        if (result.failures > 0) throw new Error(`${result.failures} writes to ${name} failed`);
+        if (round >= 0)
+          rounds[index]?.push({ ...result, cpuMicros: ((cpuMs(children) - before) * 1000) / result.count });
+      }
     }
-  }
-  const reference = median(results.get('etcd')?.map(({ perSecond }) => perSecond) ?? []);
-  print(`\n${connections} connection${connections === 1 ? '' : 's'}, median of ${ROUNDS}`);
-  for (const [name, list] of results) {
-    const of = (pick: (result: Measured) => number) => median(list.map(pick));
-    const rate = of((r) => r.perSecond);
-    const ratio = Number.isNaN(reference) ? '' : `  ${(rate / reference).toFixed(2)} x etcd`;
-    const latency = `p50 ${of((r) => r.p50Ms).toFixed(2)} ms  p99 ${of((r) => r.p99Ms).toFixed(2)} ms`;
-    const failures = list.reduce((sum, r) => sum + r.failures, 0);
-    print(
-      `  ${name.padEnd(18)} ${rate.toFixed(0).padStart(7)}/s  ${latency}  cpu ${of((r) => r.cpuMsPer10k).toFixed(0)} ms/10k` +
-        `  failed ${failures}${ratio}`,
+    const reference = given[0] === null ? undefined : rounds[0];
+    rows.unshift(
+      ...contestants.map(({ name }, index) => [name, String(callers), ...cellsOf(rounds[index] ?? [], reference)]),
     );
   }
+  print(`${table([[title, 'callers', ...ROUND_COLUMNS], ...rows])}\n`);
 }
 
-async function startBare(): Promise<Cluster> {
-  const [port] = await freePorts(1);
-  const child = processes.start(process.execPath, [
-    fileURLToPath(new URL('./bare-server.js', import.meta.url)),
-    String(port),
-  ]);
-  const url = new URL(`http://127.0.0.1:${port}`);
-  await until(async () => ((await fetch(url).catch(() => null)) === null ? null : true));
-  return { urls: [url], children: [child], leader: 0 };
+function leaderOf({ urls, leader }: Cluster): URL {
+  return urls[leader] as URL;
 }
 
-function median(values: readonly number[]): number {
-  const sorted = [...values].sort((a, b) => a - b);
-  return sorted[Math.floor(sorted.length / 2)] ?? Number.NaN;
+function overHttp(name: string, cluster: Cluster, request: Pick<LoadOptions, 'path' | 'body' | 'status'>): Contestant {
+  const targets = [leaderOf(cluster)];
+  const run: Contestant['run'] = (connections, durationMs) =>
+    load({ ...request, headers: JSON_TYPE, targets, connections, durationMs });
+  return { name, children: cluster.children, run };
 }
 
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
+async function etcdClient(cluster: Cluster): Promise<Contestant> {
+  const { Etcd3 } = await client('etcd3');
+  const etcd = new Etcd3({ hosts: leaderOf(cluster).origin });
+  return withCalls('etcd, gRPC', cluster.children, () => etcd.put('bench').value(VALUE).exec());
+}
+
+function withCalls(name: string, children: readonly ChildProcess[], call: () => Promise<unknown>): Contestant {
+  const run: Contestant['run'] = async (callers, durationMs) => {
+    const latencies: number[] = [];
+    const start = performance.now();
+    const caller = async (): Promise<void> => {
+      for (let at = start; at < start + durationMs; at = performance.now()) {
+        await call();
+        latencies.push(performance.now() - at);
+      }
+    };
+    await Promise.all(Array.from({ length: callers }, caller));
+    const perSecond = (latencies.length * 1000) / (performance.now() - start);
+    return {
+      count: latencies.length,
+      failures: 0,
+      perSecond,
+      p50Ms: quantile(latencies, 0.5),
+      p99Ms: quantile(latencies, 0.99),
+    };
+  };
+  return { name, children, run };
 }

@@ -1,5 +1,6 @@
 // The programs and clients of other systems, which are not dependencies of this package.
 import { spawnSync } from 'node:child_process';
+import { print } from '../scripts/program.js';
 
 /** A program or a client is not installed. */
 export class Missing extends Error {}
@@ -14,5 +15,16 @@ export async function client(name: string): Promise<any> {
     return await import(name);
   } catch {
     throw new Missing(`its client is not installed: npm install --no-save ${name}`);
+  }
+}
+
+/** Returns what `start` returns. If something that it needs is missing, prints that and returns null. */
+export async function ifInstalled<System>(name: string, start: () => Promise<System>): Promise<System | null> {
+  try {
+    return await start();
+  } catch (error) {
+    if (!(error instanceof Missing)) throw error;
+    print(`${name} is left out: ${error.message}.\n`);
+    return null;
   }
 }

@@ -1,7 +1,8 @@
 // Everyday work on Paxmesh and on what could take its place: calls in a second, and the median time of one. The systems run on this
 // machine together and take turns. One that is not installed is named and left out. `node dist/bench/peers.js [rounds] [seconds]`
 import { loadavg } from 'node:os';
-import { Missing } from './installed.js';
+import { median } from './figures.js';
+import { ifInstalled } from './installed.js';
 import { type Peer, SYSTEMS } from './peer-systems.js';
 import { Processes } from './process.js';
 
@@ -43,15 +44,11 @@ const processes = new Processes();
 try {
   const peers = new Map<string, Peer>();
   for (const [name, start] of Object.entries(SYSTEMS)) {
-    try {
-      const peer = await start(processes);
-      await peer.follow((text) => seen.get(text)?.());
-      await Promise.all(Array.from({ length: KEYS }, (_, key) => put(peer, 0, key)));
-      peers.set(name, peer);
-    } catch (error) {
-      if (!(error instanceof Missing)) throw error;
-      print(`${name} is left out: ${error.message}`);
-    }
+    const peer = await ifInstalled(name, () => start(processes));
+    if (peer === null) continue;
+    await peer.follow((text) => seen.get(text)?.());
+    await Promise.all(Array.from({ length: KEYS }, (_, key) => put(peer, 0, key)));
+    peers.set(name, peer);
   }
   print(`\n| | ${[...peers.keys()].join(' | ')} |\n|${'---|'.repeat(peers.size + 1)}`);
   for (const [name, work] of Object.entries(WORK)) {
@@ -92,8 +89,4 @@ async function appendAndSee(peer: Peer, _: number, count: number): Promise<void>
   const isSeen = new Promise<void>((resolve) => seen.set(text, resolve));
   await Promise.all([peer.append(text), isSeen]);
   seen.delete(text);
-}
-
-function median(values: readonly number[]): number {
-  return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? Number.NaN;
 }

@@ -4,15 +4,16 @@ import { once } from 'node:events';
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { print } from '../scripts/program.js';
+import { median, ms, table } from './figures.js';
 import { cpuMs, freePorts, loneNode, Processes, ROOT, spawnNode, until } from './process.js';
 
 const STREAMS = 1000;
 const READS = 1000;
 /** The first two rounds only warm up. */
-const ROUNDS = 7;
+const ROUNDS = 5;
 const VALUE = 'x'.repeat(100);
 
-const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 const [mode = 'read', ...others] = process.argv.slice(2);
 const agent = new Agent({ keepAlive: true });
 const processes = new Processes();
@@ -49,9 +50,12 @@ async function read(): Promise<void> {
       }
     }
   }
-  const median = (all: readonly number[]) => `${all.toSorted((a, b) => a - b)[all.length >> 1]?.toFixed(2)} ms`;
-  print('| processor time to read ten values | each alone in its instance | each among 100 |\n|---|---|---|');
-  for (const { root, alone, among } of servers) print(`| ${root} | ${median(alone)} | ${median(among)} |`);
+  const rows = servers.map(({ root, alone, among }) => [
+    root === ROOT ? 'Paxmesh' : root,
+    ms(median(alone)),
+    ms(median(among)),
+  ]);
+  print(table([['processor time', 'each value alone in its instance', 'each among 100 others'], ...rows]));
 }
 
 async function memory(): Promise<void> {

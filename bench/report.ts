@@ -1,0 +1,122 @@
+// Runs the benchmarks one after the other, and writes docs/benchmarks.md. `npm run bench:report -- [PROGRAM]`, where PROGRAM runs the nodes
+// of PhxPaxos as bench/phxpaxos.cpp describes.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { closeSync, constants, mkdtempSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { availableParallelism, cpus, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { fail, print } from '../scripts/program.js';
+import { median, quantile } from './figures.js';
+import { ROOT } from './process.js';
+
+const SYNCS = 500;
+const BLOCK = Buffer.alloc(512);
+/** If other programs use more of the processors than this, the figures would say nothing. */
+const BUSY_SHARE_MAX = 0.15;
+
+const [phxpaxos] = process.argv.slice(2);
+const busyShare = await measureBusyShare();
+if (busyShare > BUSY_SHARE_MAX)
+  fail(`other programs use ${Math.round(100 * busyShare)} % of the processors; stop them first`);
+
+const month = new Date().toLocaleDateString('en', { month: 'long', year: 'numeric' });
+const versions = [
+  `Node.js ${process.versions.node}`,
+  ...versionOf('Redis', 'redis-server'),
+  ...versionOf('etcd', 'etcd'),
+  ...versionOf('NATS', 'nats-server'),
+];
+const syncs = measureSyncs();
+const page = `# Benchmarks
+
+\`npm run bench:report\` wrote this page in one run, in ${month}. Run it to get the figures for your own hardware.
+
+- **Machine:** ${availableParallelism()} cores (${cpus()[0]?.model.trim()}), shared by the callers and all three servers. A synced write takes ${median(syncs).toFixed(2)} ms,
+  and 99 % take less than ${quantile(syncs, 0.99).toFixed(2)} ms.
+- **Versions:** ${versions.join(', ')}.
+- **Method:** values have 100 bytes, and every system syncs each commit to disk. The systems warm up and then take turns. Each figure is
+  the median of several rounds, and a ratio compares commits a second with the first system in the same round. Processor time is
+  that of all three servers for one commit.
+
+With so few cores, this mostly measures processor time. On separate machines, add a round trip to each commit.
+
+## Writes over HTTP
+
+Each caller sends a write to the leader and waits for the answer. First with one plain HTTP request for each write, and then with each
+system's client for Node.js. Ours sends concurrent calls in [one request](http-api.md#many-commands-in-one-request). JetStream has three replicas and
+\`sync_interval: always\`.
+
+${run('http')}
+
+## PhxPaxos
+
+The C++ original and Paxmesh, with the callers in the master's process.
+
+${phxpaxos === undefined ? 'This run left PhxPaxos out.' : run('phxpaxos', phxpaxos, '3', '2')}
+
+Paxmesh can't match PhxPaxos for a lone commit: three bare Node.js processes that only pass a message and sync a write already need
+more processor time than it does.
+
+## Followers
+
+500 followers on the leader get each commit, one commit at a time. The delay counts from the request, and one process has all followers.
+
+${run('followers')}
+
+## Reading a stream
+
+One server reads a stream of ten values that are scattered over a log of 1 GB.
+
+${run('streams', 'read')}
+
+## Other measurements
+
+These programs in \`bench/\` print their own tables. Start them with \`node dist/bench/NAME.js\`.
+
+| name | measures |
+|---|---|
+| \`peers\` | keys, locks and appends beside Redis, Postgres, etcd and ZooKeeper |
+| \`jobs\`, \`orders\` | BullMQ on Paxmesh, Redis and Postgres |
+| \`distance\` | writes with a delay between the nodes |
+| \`servers\`, \`servers-simulated\` | messages and processor time with up to nine servers |
+| \`failover\` | the time without commits when the master dies or freezes |
+`;
+writeFileSync(join(ROOT, 'docs/benchmarks.md'), page);
+print('wrote docs/benchmarks.md');
+
+/** Returns the tables that a benchmark prints. */
+function run(name: string, ...args: readonly string[]): string {
+  print(`running ${name}`);
+  const file = join(import.meta.dirname, `${name}.js`);
+  return execFileSync(process.execPath, [file, ...args], {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'inherit'],
+  }).trim();
+}
+
+function versionOf(name: string, command: string): string[] {
+  const [version] = /\d+\.\d+\.\d+/.exec(spawnSync(command, ['--version'], { encoding: 'utf8' }).stdout ?? '') ?? [];
+  return version === undefined ? [] : [`${name} ${version}`];
+}
+
+async function measureBusyShare(): Promise<number> {
+  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0) / cpus().length;
+  const before = idleMs();
+  await pause(2000);
+  return 1 - (idleMs() - before) / 2000;
+}
+
+/** Returns the times of small synced writes into space that is allocated already, as those of the log are. */
+function measureSyncs(): number[] {
+  const directory = mkdtempSync(join(tmpdir(), 'paxmesh-sync-'));
+  const file = openSync(join(directory, 'log'), constants.O_CREAT | constants.O_RDWR | constants.O_DSYNC);
+  writeSync(file, Buffer.alloc(SYNCS * BLOCK.length));
+  const times = Array.from({ length: SYNCS }, (_, index) => {
+    const start = performance.now();
+    writeSync(file, BLOCK, 0, BLOCK.length, index * BLOCK.length);
+    return performance.now() - start;
+  });
+  closeSync(file);
+  rmSync(directory, { recursive: true });
+  return times;
+}
