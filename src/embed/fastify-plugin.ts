@@ -33,7 +33,7 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   app.decorate('paxmesh', new EmbeddedNode(runtime));
   const root = rootOf(app);
   const close = root.close.bind(root) as (done?: () => void) => Promise<undefined>;
-  // Once Fastify closes, it answers 503 to everything that still arrives.
+  // Fastify has no hook that could drain the server: by the time `preClose` runs, it answers every request with 503.
   root.close = ((done?: () => void) => {
     const closed = server.end().then(() => close(done));
     return done === undefined ? closed : undefined;

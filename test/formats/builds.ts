@@ -8,8 +8,8 @@ export const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.jso
 export const SAMPLES = join(ROOT, 'test', 'formats');
 /** The build in the folder of a release. */
 export const KEPT_BUILD = 'paxmesh.mjs.br';
-/** Large, and likely to stay dependencies. All other packages are included. */
-const OUTSIDE = /^(?:node:|#|(?:fastify|ioredis|ws|bullmq)$|@(?:fastify|paxmesh|scalar)\/)/;
+/** The build is committed, so it must only contain our own code. */
+const OUTSIDE = /^[^./]/;
 
 /** The names of the folders, such as `0.1`, oldest first. */
 export function releases(): readonly string[] {

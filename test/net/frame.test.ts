@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { createHmac, createSecretKey } from 'node:crypto';
+import { createSecretKey } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
 import { FrameDecoder, FrameEncoder, type FrameEntry } from '../../src/net/codec/frame.js';
-import { Mac } from '../../src/net/codec/mac.js';
 import { MalformedBytes } from '../../src/state/format/bytes.js';
 import { anyEntry, messagesByType, withLaterType } from './messages.js';
 
@@ -179,22 +178,6 @@ describe('a frame', () => {
     assert.throws(() => new FrameDecoder(key).decode(encode([accept], other)), MalformedBytes);
     assert.throws(() => new FrameDecoder(key).decode(encode([accept])), MalformedBytes);
     assert.throws(() => new FrameDecoder(null).decode(encode([accept], key)), MalformedBytes);
-  });
-
-  test('the MAC is the HMAC of node:crypto, for small and large frames', () => {
-    const sizes = fc.array(fc.oneof(fc.nat(200), fc.integer({ min: 2040, max: 2060 })), { minLength: 1 });
-    const property = fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), sizes, (secret, lengths) => {
-      const mac = new Mac(createSecretKey(secret));
-      for (const length of lengths) {
-        const message = Buffer.alloc(length, secret);
-        const expected = createHmac('sha256', secret).update(message).digest().subarray(0, 16);
-        assert.deepEqual(Buffer.from(mac.of(message), 'latin1'), expected);
-        assert.ok(mac.ends(Buffer.concat([message, expected])));
-        expected[length % 16] = (expected[length % 16] ?? 0) ^ 1;
-        assert.ok(!mac.ends(Buffer.concat([message, expected])));
-      }
-    });
-    fc.assert(property);
   });
 
   test('a message that would make the frame too large is left out, and the frame stays valid', () => {

@@ -4,16 +4,16 @@
 //
 // Either covers every byte before it, including the sequence. A frame is decoded whole or throws MalformedBytes, except
 // that messages of unknown types are skipped.
-import type { KeyObject } from 'node:crypto';
+import { createHmac, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { GroupId } from '../../core/ids.js';
 import { ByteReader, ByteWriter, MalformedBytes } from '../../state/format/bytes.js';
-import { MAC_BYTES, Mac } from './mac.js';
 import { type MeshMessage, NAME_BYTES_MAX, readMessage, writeMessage } from './messages.js';
 
 const COUNT_AT = 8;
 const HEAD_BYTES = 12;
 const CRC_BYTES = 4;
+const MAC_BYTES = 16;
 
 export interface FrameEntry {
   readonly group: GroupId;
@@ -22,13 +22,13 @@ export interface FrameEntry {
 
 /** Makes the frames of one direction of one link, in sequence. */
 export class FrameEncoder {
-  readonly #mac: Mac | null;
+  readonly #key: KeyObject | null;
   readonly #writer = new ByteWriter();
   #sequence = 0;
   #count = 0;
 
   constructor(key: KeyObject | null) {
-    this.#mac = key && new Mac(key);
+    this.#key = key;
   }
 
   /** Messages in the frame that is being made. */
@@ -61,8 +61,8 @@ export class FrameEncoder {
     const writer = this.#writer;
     if (this.#count === 0) this.#begin();
     writer.patch32(COUNT_AT, this.#count);
-    if (this.#mac === null) writer.u32(crc32(writer.view()));
-    else writer.latin1(this.#mac.of(writer.view()));
+    if (this.#key === null) writer.u32(crc32(writer.view()));
+    else writer.raw(macOf(this.#key, writer.view()));
     this.#count = 0;
     this.#sequence++;
     return writer.take();
@@ -77,20 +77,22 @@ export class FrameEncoder {
 
 /** Reads the frames of one direction of one link; each must be the next in sequence. */
 export class FrameDecoder {
-  readonly #mac: Mac | null;
+  readonly #key: KeyObject | null;
   #sequence = 0;
 
   constructor(key: KeyObject | null) {
-    this.#mac = key && new Mac(key);
+    this.#key = key;
   }
 
   decode(frame: Buffer): FrameEntry[] {
-    const end = frame.length - (this.#mac === null ? CRC_BYTES : MAC_BYTES);
+    const end = frame.length - (this.#key === null ? CRC_BYTES : MAC_BYTES);
     if (end < HEAD_BYTES) throw new MalformedBytes('cut short');
-    if (this.#mac === null) {
+    if (this.#key === null) {
       if (crc32(frame.subarray(0, end)) !== frame.readUInt32BE(end))
         throw new MalformedBytes('checksum does not match');
-    } else if (!this.#mac.ends(frame)) throw new MalformedBytes('not from the peer of the handshake');
+    } else if (!timingSafeEqual(macOf(this.#key, frame.subarray(0, end)), frame.subarray(end))) {
+      throw new MalformedBytes('not from the peer of the handshake');
+    }
 
     const reader = new ByteReader(frame, 0, end);
     const sequence = reader.u53();
@@ -105,4 +107,9 @@ export class FrameDecoder {
     this.#sequence++;
     return entries;
   }
+}
+
+/** HMAC-SHA-256, cut to 16 bytes as in RFC 4868. */
+function macOf(key: KeyObject, bytes: Uint8Array): Buffer {
+  return createHmac('sha256', key).update(bytes).digest().subarray(0, MAC_BYTES);
 }

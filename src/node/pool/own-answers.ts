@@ -1,10 +1,11 @@
 // What a process answers without a node: health checks, its metrics, and why no node can take a request.
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { text } from 'node:stream/consumers';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allowOrigins } from '../../../plugins/cors.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import type { ReadyCheck } from '../../engine/views.js';
-import { type Metric, metricText, PROMETHEUS_TYPE } from '../../http/prometheus.js';
+import { collect, type Metric, PROMETHEUS_TYPE, textOf } from '../../http/prometheus.js';
 import { PROBLEM_TYPE, problemJson } from '../../http/schemas/problem.js';
 import { PROCESS_HEADER } from './upstream.js';
 
@@ -47,9 +48,8 @@ export class OwnAnswers {
         return refuse(reply, new PaxmeshError(failed.code ?? 'catching-up', `${failed.name}: ${failed.detail}`, more));
       });
       scope.get('/metrics', (_request, reply) => {
-        return reply
-          .type(PROMETHEUS_TYPE)
-          .send(metrics.flatMap((metric) => [...metricText(metric, () => true)]).join(''));
+        reply.type(PROMETHEUS_TYPE);
+        return text(textOf(metrics.map((metric) => collect(metric))));
       });
     });
   }
