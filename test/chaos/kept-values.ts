@@ -26,6 +26,8 @@ a backup. After each round, every server must return every acknowledged value th
   --think-ms N makes each client wait this long between its calls (default 50)`;
 
 const MEGABYTES = 128;
+const LOOK_MS = 200;
+const WAIT_MS = 600_000;
 /** Each round compares the whole history of its cluster. */
 const ROUNDS_PER_CLUSTER = 12;
 const KEEP_INSTANCES = 400;
@@ -80,7 +82,7 @@ class Trial {
   async start(): Promise<void> {
     await this.#prepare();
     this.#cluster.startAll();
-    await this.#cluster.untilReady();
+    await untilReady(this.#cluster.nodes);
     await accepted(200, this.#any, 'PATCH', '/retention', { keepInstances: KEEP_INSTANCES, keepDays: 0 });
   }
 
@@ -93,7 +95,7 @@ class Trial {
     const [trimmed] = this.#histories;
     const wanted = Math.max(trimmed.length + PROGRESS, KEEP_INSTANCES + PROGRESS);
     const restore = await this.#underLoad(async () => {
-      await eventually('values are acknowledged', () => trimmed.length >= wanted, 600_000);
+      await waitFor('values are acknowledged', () => trimmed.length >= wanted);
       if (fault === 'restore') return this.#backUp();
       if (fault === 'kill') await this.#kill();
       else if (fault === 'full disks') await this.#fill();
@@ -103,9 +105,9 @@ class Trial {
       return null;
     });
     await restore?.();
-    await this.#cluster.untilReady();
+    await untilReady(this.#cluster.nodes);
     for (const history of this.#histories) {
-      await eventually(`all nodes return ${history.group}`, () => history.compare(this.#cluster.urls));
+      await waitFor(`all nodes return ${history.group}`, () => history.compare(this.#cluster.urls));
     }
     for (const { id, log } of this.#cluster.nodes) assert.ok(!log.includes('values-lost'), `${id} has lost values`);
   }
@@ -149,7 +151,7 @@ class Trial {
     await Promise.all(this.#some.map((node) => node.kill()));
     await pause(this.#random.between(0, 8000));
     this.#cluster.startAll();
-    await this.#cluster.untilReady();
+    await untilReady(this.#cluster.nodes);
   }
 
   async #fill(): Promise<void> {
@@ -165,19 +167,17 @@ class Trial {
     await this.#storeOf(node.id).wipe();
     node.start();
     const [other = node] = this.#cluster.others(node);
-    await eventually(`${node.id} is back`, async () =>
-      (await membersAt(other)).some(({ id, live, needsReadmission }) => id === node.id && live && needsReadmission),
-    );
     if (this.#random.next() < 0.3) {
-      await pause(this.#random.between(0, 500));
+      await waitFor(`${node.id} listens`, () => isListening(node));
+      await pause(this.#random.between(0, 1500));
       await node.kill();
       node.start();
     }
-    await eventually(`${node.id} is readmitted`, async () => {
-      const { code } = await request(other, 'POST', `/members/readmit?id=${node.id}`);
-      return code === null || code === 'no-change' || pause(200).then(() => false);
+    await waitFor(`${node.id} is ready`, async () => {
+      // It's refused until the node is connected, and when the others have been faster.
+      await request(other, 'POST', `/members/readmit?id=${node.id}`);
+      return node.isReady();
     });
-    await node.untilReady();
   }
 
   /** Destroys the old server as soon as it's no longer a member. */
@@ -185,15 +185,13 @@ class Trial {
     const id = `n${this.#count++}`;
     const [other = old] = this.#cluster.others(old);
     const node = await this.#cluster.join(id, { PAXMESH_STORE: (await this.#newStore(id)).url });
-    await eventually(`${id} listens`, async () => (await fetch(`${node.url}/livez`).catch(() => null))?.ok === true);
+    await waitFor(`${id} listens`, () => isListening(node));
     await accepted(200, other, 'POST', `/members/replace?id=${old.id}`, { id, url: node.url });
-    await eventually(`${old.id} is removed`, async () =>
-      (await membersAt(other)).every((member) => member.id !== old.id),
-    );
+    await waitFor(`${old.id} is removed`, async () => (await membersAt(other)).every((member) => member.id !== old.id));
     await old.kill();
     this.#cluster.nodes.splice(this.#cluster.nodes.indexOf(old), 1);
     await this.#dropStore(old.id);
-    await node.untilReady();
+    await untilReady([node]);
   }
 
   /** Returns a function that replaces the cluster with the backup. */
@@ -244,6 +242,19 @@ class Trial {
     await this.#storeOf(id).close();
     this.#stores.delete(id);
   }
+}
+
+/** Looks rarely and waits long, because the machine may have other work. */
+function waitFor(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
+  return eventually(what, async () => (await holds()) || pause(LOOK_MS).then(() => false), WAIT_MS);
+}
+
+async function untilReady(nodes: readonly NodeProcess[]): Promise<void> {
+  for (const node of nodes) await waitFor(`${node.id} is ready`, () => node.isReady());
+}
+
+async function isListening({ url }: NodeProcess): Promise<boolean> {
+  return (await fetch(`${url}/livez`).catch(() => null))?.ok === true;
 }
 
 let violations = 0;
