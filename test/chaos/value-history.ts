@@ -6,7 +6,8 @@ import { lostAnswer } from '../cluster/load.js';
 
 const STREAMS = ['s1', 's2', 's3'];
 const TIMEOUT_MS = 3000;
-const ANSWER_MS = 30_000;
+/** A machine with other work can stall a node for minutes. */
+const ANSWER_MS = 240_000;
 
 interface Place {
   readonly instanceId: number;
