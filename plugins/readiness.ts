@@ -3,7 +3,9 @@
 import { performance } from 'node:perf_hooks';
 import { clearInterval, setInterval } from 'node:timers';
 import fp from 'fastify-plugin';
+import { GONE_MS } from '../src/engine/limits.js';
 import type { ReadyCheck } from '../src/engine/views.js';
+import { MAIN } from '../src/state/system/groups.js';
 import { Incidents } from './incidents.js';
 
 declare module 'fastify' {
@@ -26,10 +28,14 @@ const CHECK_MS = 1000;
 export default fp(
   async (app) => {
     let hasServed = false;
+    const startedAt = performance.now();
     const own: (() => ReadyCheck)[] = [];
     const check: Readiness['check'] = () => {
       const checks = [...app.node.ready(), ...own.map((look) => look())];
-      hasServed ||= checks.every(({ ok }) => ok);
+      // Until then, the other servers of a group may only be connecting.
+      hasServed ||= (performance.now() - startedAt < GONE_MS ? checks : exceptStoppedGroups(checks)).every(
+        ({ ok }) => ok,
+      );
       return { checks, failed: checks.find(({ ok, code }) => !ok && !(hasServed && PASSING.includes(code))) };
     };
     app.decorate('readiness', {
@@ -43,3 +49,10 @@ export default fp(
   },
   { name: 'readiness' },
 );
+
+/** Leaves out the groups without a majority, except for `main`, because one of them must not keep this node from serving the rest. */
+function exceptStoppedGroups(checks: readonly ReadyCheck[]): readonly ReadyCheck[] {
+  const groupOf = ({ name }: ReadyCheck) => name.split('/', 1)[0];
+  const stopped = new Set(checks.filter(({ code }) => code === 'no-quorum').map(groupOf));
+  return checks.filter((check) => groupOf(check) === MAIN || !stopped.has(groupOf(check)));
+}

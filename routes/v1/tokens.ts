@@ -58,9 +58,11 @@ const tokenRoutes: FastifyPluginAsync = async (app) => {
     ...change,
     id: 'removeToken',
     summary: 'Remove the tokens of a name',
-    description: 'All nodes refuse them within a second, and close their feeds.',
+    description:
+      'Nodes refuse them, and close their feeds, as soon as they hear of it. If no majority of a group that they reach has heard of it, the answer is a 504 with the outcome `committed`, whose `servers` names those that have not.',
     query: Type.Object({ name: Type.String({ description: 'Name of the token' }), ...TimeoutQuery.properties }),
     answers: { 204: ['Removed'] },
+    problems: [...change.problems, 504],
     handler: (request) => app.node.tokens.remove(request.query.name, repeatable(request)),
   });
 };

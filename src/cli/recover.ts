@@ -2,6 +2,7 @@
 // may be running, so this first checks the stores' locks, Redis and the addresses of all members.
 import { randomBytes } from 'node:crypto';
 import { type GroupWrites, type LogStore, type StoreWrite, WHOLE_STORE } from '../engine/log-store.js';
+import { continueGroup } from '../engine/offline/continue-group.js';
 import { copyGroup, type Gathered, listedGroups, planGathering, type Source } from '../engine/offline/gather-groups.js';
 import { founderHas } from '../engine/offline/new-cluster.js';
 import {
@@ -144,6 +145,10 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
       return gathered;
     };
     const done = await (from.length > 0 ? reading(from, node, gather) : plan([{ store, identity }], wanted));
+    if (wanted.group !== null) {
+      for (const group of done.groups) await continueGroup(group);
+      return done;
+    }
     const commit = done.groups.map(
       ({ recovery: { group, writes } }): GroupWrites => ({
         group,
@@ -151,7 +156,7 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
       }),
     );
     // Groups that are not in this store are lost, so their votes no longer matter.
-    await store.commit(wanted.group === null ? [lostVotes(null), ...commit] : commit);
+    await store.commit([lostVotes(null), ...commit]);
     return done;
   } finally {
     await store.close();

@@ -30,6 +30,8 @@ export interface Membership {
   readonly members: readonly Member[];
   /** The number of voters that the members have agreed on. Absent: VOTERS_MIN. */
   readonly voters?: number;
+  /** The latest standbys that were removed only because they were away for long. If they still run, they ask to join again. */
+  readonly forgotten?: readonly NodeId[];
 }
 
 export function memberOf(membership: Membership, node: NodeId): Member | undefined {

@@ -171,6 +171,7 @@ test('the carrier gets the route that was checked, however the address is writte
   }
   await ask(201, 'PUT /%67roups/acme/kv/a%2F%2E%2E%2F%3F+%25', {});
   await ask(200, `GET /groups/acme/kv?key=${encodeURIComponent('a/../?+%')}`);
+  await ask(404, 'GET /groups/acme/kv?k%65y=none');
   assert.match((await ask(400, 'GET /groups/acme/kv/a?key=b')).detail, /given twice/);
   assert.match((await ask(400, 'GET /groups/acme/kv?key=')).detail, /is empty/);
 });
@@ -250,5 +251,6 @@ test('a write whose carrier dies has an unknown outcome, and a group without ser
     ['lost'],
   );
   await ask(503, 'GET /backup');
-  await ask(200, 'DELETE /groups/lost?confirm=lost');
+  assert.equal((await ask(504, 'DELETE /groups/lost?confirm=lost')).outcome, 'committed');
+  await ask(404, 'GET /groups/lost');
 });

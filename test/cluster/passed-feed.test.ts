@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { Duplex } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { PassedFeed } from '../../src/node/pool/passed-feed.js';
+import { PassedFeed } from '../../src/http/passed-feed.js';
 
 const FRAMES = [
   Buffer.from([0x81, 1, 120]),

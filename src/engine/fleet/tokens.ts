@@ -4,13 +4,16 @@ import { jsonDraft } from '../../state/state-machine.js';
 import type { StoredToken, TokensCommand } from '../../state/system/tokens.js';
 import { PaxmeshError } from '../errors.js';
 import type { Group } from '../group/group.js';
-import type { RepeatableOptions } from '../views.js';
+import type { Committed, RepeatableOptions } from '../views.js';
+import type { Removals } from './removals.js';
 
 /** The tokens that were made while the cluster runs. They are part of the state of group `main`. */
 export class Tokens {
   readonly #main: Group;
+  readonly #removals: Removals;
 
-  constructor(main: Group) {
+  constructor(main: Group, removals: Removals) {
+    this.#removals = removals;
     this.#main = main;
   }
 
@@ -49,12 +52,17 @@ export class Tokens {
     }
   }
 
-  /** Throws key-not-found. */
+  /** Resolves when a majority of each group that the token reaches has heard of it. Throws key-not-found; see also Removals.confirm. */
   async remove(name: string, options: RepeatableOptions = {}): Promise<void> {
-    await this.#propose({ op: 'remove', name }, options);
+    const { instanceId, result } = await this.#propose({ op: 'remove', name }, options);
+    const { group } = result as Pick<StoredToken, 'group'>;
+    const { added } = this.#main.components.replicated.groups.list;
+    const reached = added.filter((each) => group === null || each.name === group);
+    const main = { places: null, movesFrom: [] };
+    await this.#removals.confirm(`the token ${name}`, instanceId, [main, ...reached], options.timeoutMs);
   }
 
-  async #propose(command: TokensCommand, { timeoutMs, idempotencyKey, client }: RepeatableOptions): Promise<void> {
-    await this.#main.proposals.submitSystem(TOKENS, { ...jsonDraft(command), idempotencyKey }, timeoutMs, client);
+  #propose(command: TokensCommand, { timeoutMs, idempotencyKey, client }: RepeatableOptions): Promise<Committed> {
+    return this.#main.proposals.submitSystem(TOKENS, { ...jsonDraft(command), idempotencyKey }, timeoutMs, client);
   }
 }

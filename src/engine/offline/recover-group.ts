@@ -29,6 +29,7 @@ import {
   type LogRecord,
   type LogStore,
   protocolIn,
+  replacedIn,
   type StoredGroup,
   type StoreWrite,
 } from '../log-store.js';
@@ -87,6 +88,7 @@ export async function planRecovery(
   const variables = await store.variables(group);
   mustKnow(protocolIn(variables));
   if (variables.has(DELETED) || variables.get(CHECKPOINT_VARIABLE) === NO_CHECKPOINT) return null;
+  if (replacedIn(variables)?.id === null) return null;
   if (from !== undefined && !isComplete(checkpointOf(variables))) {
     throw new NotRecoverable(`group ${nameOf(group)}: its state is in the database of a machine, and cannot be copied`);
   }

@@ -28,7 +28,7 @@ const CHANGES = commands({
   add: { ...basis, id: shortText, url: shortText, role: ROLE, replaces: orNull(shortText) },
   promote: { ...basis, id: shortText, store: shortText, replaces: optional(shortText) },
   update: { ...basis, id: shortText, url: orNull(shortText), role: orNull(ROLE), isExchange: optional(oneOf([true])) },
-  remove: { ...basis, id: shortText },
+  remove: { ...basis, id: shortText, isForgotten: optional(oneOf([true])) },
   readmit: { ...basis, id: shortText, store: shortText },
   resize: { ...basis, voters: whole },
   recover: { ...basis, newGid: shortText, member: MEMBER },

@@ -55,10 +55,10 @@ export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensC
   protected change(command: TokensCommand): Applied {
     const { name } = command;
     if (command.op === 'remove') {
-      const kept = this.row.filter((token) => token.name !== name);
-      if (kept.length === this.row.length) return { rejected: `there is no token ${name}`, code: 'key-not-found' };
-      this.row = kept;
-      return { result: null };
+      const removed = this.row.find((token) => token.name === name);
+      if (removed === undefined) return { rejected: `there is no token ${name}`, code: 'key-not-found' };
+      this.row = this.row.filter((token) => token.name !== name);
+      return { result: { group: removed.group } };
     }
     if (this.row.length === TOKENS_MAX)
       return { rejected: `the cluster already has ${TOKENS_MAX} tokens; remove one first`, code: 'overloaded' };

@@ -47,7 +47,8 @@ const groupRoutes: FastifyPluginAsync = async (app) => {
   on('DELETE ', {
     id: 'removeGroup',
     summary: 'Remove a group and its data from all nodes',
-    description: 'You cannot remove the group `main`, because it lists all others.',
+    description:
+      'You cannot remove the group `main`, because it lists all others. If no majority of the group has heard of the removal, the answer is a 504 with the outcome `committed`, whose `servers` names those that have not. The name then stays taken until they have, or were removed from the cluster.',
     query: Type.Object({
       confirm: Type.Optional(Type.String({ description: 'Repeat the name of the group' })),
       ...TimeoutQuery.properties,

@@ -1,6 +1,6 @@
-// A WebSocket that is passed on to another process. The client only gets whole frames, so that a close frame can follow at any time.
+// A WebSocket that is passed on to another process or node. The client only gets whole frames, so that a close frame can follow at any time.
 import type { Duplex } from 'node:stream';
-import { CONNECTION_GRACE_MS } from '../../http/limits.js';
+import { CONNECTION_GRACE_MS } from './limits.js';
 
 export const GOING_AWAY = 1001;
 export const TRY_LATER = 1013;

@@ -1,0 +1,103 @@
+// Groups keep working without `main`, so a token or a group that `main` has removed still works on servers that are cut off from it.
+// A removal is therefore only confirmed when a majority of each group that it concerns has applied it.
+import type { InstanceId, Millis, NodeId } from '../../core/ids.js';
+import { GROUPS } from '../../state/format/batch.js';
+import { jsonDraft } from '../../state/state-machine.js';
+import { type Carried, type UnconfirmedRemoval, unawareOf } from '../../state/system/groups.js';
+import { PaxmeshError } from '../errors.js';
+import type { Group } from '../group/group.js';
+import type { MasterTask } from '../group/master/master-tasks.js';
+import type { Clock } from '../ports.js';
+import type { Calls } from '../services/calls.js';
+import { poll, sleep } from '../sleep.js';
+
+const SERVICE = 'applied';
+/** How long a server has to apply an instance and answer, before it's asked again. */
+const ANSWER_MS = 1000;
+const RETRY_MS = 100;
+
+interface Uses {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly calls: Calls;
+  readonly timeoutMs: Millis;
+  main(): Group;
+}
+
+export class Removals {
+  readonly #node: Uses;
+
+  constructor(node: Uses) {
+    this.#node = node;
+    node.calls.serve<InstanceId>(SERVICE, (instance) => this.#untilApplied(instance));
+  }
+
+  /**
+   * Resolves when a majority of each group has applied this instance of `main`. Throws proposal-timeout with the outcome `committed`
+   * after half of the time limit, so that the caller is still there to hear it. `what` names the removed thing.
+   */
+  async confirm(
+    what: string,
+    instance: InstanceId,
+    groups: readonly Carried[],
+    timeoutMs = this.#node.timeoutMs,
+  ): Promise<void> {
+    const { clock } = this.#node;
+    const aware = new Set<NodeId>();
+    for (const until = clock.now() + timeoutMs / 2; ; await sleep(clock, RETRY_MS)) {
+      const servers = await this.#unaware(instance, groups, aware);
+      if (servers.length === 0) return;
+      if (clock.now() < until) continue;
+      const detail = `${what} was removed, but might still work on servers that have not heard of it (${servers.join(', ')}); reconnect them, or stop them and remove them from the cluster`;
+      throw new PaxmeshError('proposal-timeout', detail, { outcome: 'committed', facts: { servers } });
+    }
+  }
+
+  /** Returns the task of `main`'s master that frees the names of removed groups, once their servers have heard of it. */
+  task(): MasterTask {
+    const unconfirmed = () => this.#node.main().components.replicated.groups.list.unconfirmed;
+    let isLooking = false;
+    const done = () => {
+      isLooking = false;
+    };
+    const look = () => {
+      if (isLooking) return;
+      isLooking = true;
+      // If it fails, the next look tries again.
+      this.#freeNames(unconfirmed()).then(done, done);
+    };
+    return { everyMs: ANSWER_MS, hasWork: () => unconfirmed().length > 0, look };
+  }
+
+  async #freeNames(groups: readonly UnconfirmedRemoval[]): Promise<void> {
+    const { tracker, proposals } = this.#node.main().components;
+    const aware = new Set<NodeId>();
+    await this.#unaware(Math.max(...groups.map(({ instance }) => instance)), groups, aware);
+    const confirmed = groups.filter((group) => unawareOf(group, tracker.current, aware).length === 0);
+    await Promise.all(
+      confirmed.map(({ id }) => proposals.submitSystem(GROUPS, jsonDraft({ op: 'confirm', id }), this.#node.timeoutMs)),
+    );
+  }
+
+  /** Asks the servers that aren't in `aware` yet, adds those that have the instance, and returns those that the groups still need. */
+  async #unaware(instance: InstanceId, groups: readonly Carried[], aware: Set<NodeId>): Promise<readonly NodeId[]> {
+    const { tracker } = this.#node.main().components;
+    const ask = async (id: NodeId): Promise<void> => {
+      if (!aware.has(id) && (await this.#hasApplied(id, instance))) aware.add(id);
+    };
+    await Promise.all(tracker.current.members.map(({ id }) => ask(id)));
+    return [...new Set(groups.flatMap((group) => unawareOf(group, tracker.current, aware)))].sort();
+  }
+
+  #hasApplied(id: NodeId, instance: InstanceId): Promise<boolean> {
+    const { self, calls } = this.#node;
+    if (id === self) return this.#untilApplied(instance);
+    // A server that doesn't answer is named in the error, whatever the reason.
+    return calls.call<boolean>(id, SERVICE, instance, false, ANSWER_MS).catch(() => false);
+  }
+
+  #untilApplied(instance: InstanceId): Promise<boolean> {
+    const { clock, main } = this.#node;
+    return poll(clock, () => main().log.applied >= instance, clock.now() + ANSWER_MS);
+  }
+}
