@@ -38,11 +38,16 @@ function isRenewal({ removed, work = {}, ...members }: Change): boolean {
   return removed !== true && changed.every((member) => RENEWED.includes(member));
 }
 
+/** The appended values are listed separately. */
+function isAppend({ table, removed }: Change): boolean {
+  return table === 'stream' && removed !== true;
+}
+
 /** Returns true for system commands, renewals, and values that the Live page writes. */
 export function isRoutine(value: Value): boolean {
   if (value.machine.startsWith('$')) return true;
   const changes = value.applied === false ? null : changesIn(value);
-  return changes?.every((change) => isRenewal(change) || change.row.startsWith(OWN_KEYS)) === true;
+  return changes?.every((change) => isRenewal(change) || isAppend(change) || change.row.startsWith(OWN_KEYS)) === true;
 }
 
 export function textOf({ encoding, value }: Value, indent?: number): string {

@@ -61,7 +61,7 @@ export function StreamView({ name }: { readonly name: string }) {
               <th class="number">Revision</th>
               <th class="wide time">Time</th>
               <th>Value</th>
-              <th class="number wide">Instance</th>
+              <th class="number wide instance">Instance</th>
             </tr>
           </thead>
           <tbody>
