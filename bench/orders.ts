@@ -136,7 +136,7 @@ function inRedis(url: string): Store {
 
 function inKeys(app: FastifyInstance): Store {
   setDefaultBackendFactory(createPaxmeshBackend);
-  const client = app.paxmesh.client();
+  const client = app.paxmesh;
   return withQueue(client, async (number) => {
     await client.kv.add('orders', 1);
     await client.kv.put(`order/${number}`, 'open', { ttlMs: TTL_MS });

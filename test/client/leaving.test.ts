@@ -40,8 +40,8 @@ const WAYS: Readonly<Record<string, (open: Open, paxmesh: Paxmesh) => Promise<un
   },
 };
 
-async function leaveAll(newClient: () => Paxmesh): Promise<void> {
-  for (const open of Object.values(STREAMS)) for (const leave of Object.values(WAYS)) await leave(open, newClient());
+async function leaveAll(newClient: () => Paxmesh, ways = WAYS): Promise<void> {
+  for (const open of Object.values(STREAMS)) for (const leave of Object.values(ways)) await leave(open, newClient());
   await setImmediate();
 }
 
@@ -75,10 +75,11 @@ for (const moment of ['while it runs', 'at its last message', 'after a gap']) {
 test('a stream inside a node can be left in any way, and ends with its node', async () => {
   const seats = { name: 'seats', apply: () => ({ result: null }), query: () => 1 };
   const node = await createTestNode({ machines: [seats] });
-  await node.client().propose(1);
-  await node.client().kv.put('k', 1);
-  await leaveAll(() => node.client());
-  const streams = Object.values(STREAMS).map((open) => open(node.client(), new AbortController().signal));
+  await node.propose(1);
+  await node.kv.put('k', 1);
+  const { close: _, ...whileOpen } = WAYS;
+  await leaveAll(() => node, whileOpen);
+  const streams = Object.values(STREAMS).map((open) => open(node, new AbortController().signal));
   await Promise.all(streams.map((stream) => stream.next()));
   await node.close();
   for (const stream of streams) for await (const _ of stream);

@@ -49,7 +49,7 @@ test('the node answers its own paths, and the app all others', async () => {
   assert.equal(await read(`${url}/paxmesh/v1/groups`), 'shop /paxmesh/v1/groups');
   assert.equal(await read(`${url}/readyz`), '{"ready":true}');
   assert.equal((await fetch(`${url}/mesh`)).headers.get('paxmesh-node'), 'a');
-  assert.equal(await node.client().kv.add('orders', 1), 1);
+  assert.equal(await node.kv.add('orders', 1), 1);
 });
 
 test('with tokens, the HTTP API is served below the prefix', async () => {
@@ -63,7 +63,7 @@ test('with tokens, the HTTP API is served below the prefix', async () => {
 test('a request that runs when the node closes can still write', async () => {
   const shop = await open(async (_request, response) => {
     await pause(500);
-    response.end(String(await shop.node.client().kv.add('orders', 1)));
+    response.end(String(await shop.node.kv.add('orders', 1)));
   });
   const answer = read(shop.url);
   await pause(100);
@@ -253,7 +253,7 @@ test('a single server grows to three, which join with an option', async () => {
     await Promise.all(started.map((node) => node.close()));
   });
   const alone = await attach(createServer(), { store: `embedded:${folder}/a` });
-  await alone.client().kv.put('orders', 17);
+  await alone.kv.put('orders', 17);
   await alone.close();
 
   const ports = [await freePort(), await freePort(), await freePort()];
@@ -270,7 +270,7 @@ test('a single server grows to three, which join with an option', async () => {
   });
   const nodes = [a, ...(await Promise.all(joining))];
   await Promise.all(nodes.map((node) => node.whenReady()));
-  for (const node of nodes) assert.equal(await node.client({ timeoutMs: 300_000 }).kv.get('orders'), 17);
+  for (const node of nodes) assert.equal(await node.kv.get('orders', { timeoutMs: 300_000 }), 17);
   const { members } = a.group('main').admin.members.list();
   assert.deepEqual(members.map(({ url }) => url).sort(), [first, ...others].sort());
 });

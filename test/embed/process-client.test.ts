@@ -44,7 +44,7 @@ test('calls to the own node share no objects with the state, and are checked lik
   value.count = 2;
   await written;
   assert.deepEqual(await kv.get('k'), { count: 1 });
-  const mine = node.client().machine('mine');
+  const mine = node.machine('mine');
   (await mine.propose<typeof state>(null)).result.list.push(2);
   (await mine.read<typeof state>()).list.push(3);
   assert.deepEqual(state, { list: [1] });
@@ -57,7 +57,7 @@ test('the own node gets arguments as JSON would bring them', async () => {
   await using node = await createTestNode({
     machines: [{ name: 'echo', apply: () => ({ result: null }), query: (question) => [typeof question, question] }],
   });
-  const echo = node.client().machine('echo');
+  const echo = node.machine('echo');
   const question = { seat: 1 };
   const answer = echo.read(question as never);
   question.seat = 2;
@@ -69,7 +69,7 @@ test('the own node gets arguments as JSON would bring them', async () => {
   const deep = JSON.parse(`${'['.repeat(600)}${']'.repeat(600)}`);
   for (const json of [deep, undefined]) {
     await assert.rejects(echo.propose(writtenAs(json)), { code: 'invalid-request', outcome: 'none' });
-    await assert.rejects(node.client().propose(writtenAs(json)), { code: 'invalid-request', outcome: 'none' });
+    await assert.rejects(node.propose(writtenAs(json)), { code: 'invalid-request', outcome: 'none' });
   }
 });
 

@@ -49,7 +49,7 @@ test('1,000 empty headers give no rights in an app with several processes', asyn
 
 test('no request hides behind one to /mesh, which everybody can send', async () => {
   const { port, node } = await start(2, { http: false, insecure: true });
-  const { kv } = node.client();
+  const { kv } = node;
   const hidden = 'PUT /paxmesh/v1/groups/main/kv/owner HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nthief';
   for (const headers of [
     'Connection: upgrade\r\nUpgrade: h2c',

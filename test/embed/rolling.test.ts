@@ -71,7 +71,7 @@ test('no order fails while three servers restart one after the other, although e
   const members = ports.map((port, place) => `${'abc'[place]}=http://127.0.0.1:${port}`);
   const order = async (node: EmbeddedNode): Promise<string> => {
     await pause(ORDER_MS);
-    return String(await node.client().kv.add('orders', 1));
+    return String(await node.kv.add('orders', 1));
   };
   const start = async (place: number): Promise<Shop> => {
     const id = 'abc'[place] as string;
@@ -113,7 +113,7 @@ test('no order fails while three servers restart one after the other, although e
   isOver = true;
   await Promise.all(clients);
   assert.deepEqual([...answers], [['200', sent]]);
-  assert.equal(await shops[0]?.node.client().kv.get('orders'), sent);
+  assert.equal(await shops[0]?.node.kv.get('orders'), sent);
   proxy.close();
   await Promise.all(shops.map((shop) => shop.close()));
 });

@@ -52,8 +52,7 @@ test('a session with maxAge is found on each server, and its end moves with each
   const visit = async (url: string): Promise<unknown> => (await fetch(url, { headers })).json();
   assert.equal(await visit(two), 2);
   const left = async (): Promise<number> => {
-    for await (const { key } of node.client().kv.list('session/'))
-      return (await node.client().kv.entry(key))?.expiresInMs ?? 0;
+    for await (const { key } of node.kv.list('session/')) return (await node.kv.entry(key))?.expiresInMs ?? 0;
     return 0;
   };
   await node.advance(1_800_000);

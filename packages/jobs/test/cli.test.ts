@@ -22,7 +22,7 @@ test('jobs are added, listed with the reason when they have failed, retried and 
   };
   assert.equal(await run('jobs', 'add', 'mail', '{"to": "ada"}', '--id', 'm1'), 'm1\n');
   assert.equal(await run('jobs', 'add', 'mail', 'hello', '--id', 'm2'), 'm2\n');
-  const jobs = app.paxmesh.client().machine('job');
+  const jobs = app.paxmesh.machine('job');
   await jobs.propose(takeJob('mail'));
   await jobs.propose(endJob('mail', 'm1', ['failed', 'down']));
   const failed = 'm1 failed attempt 1 of 20 {"to":"ada"} (down)\n';

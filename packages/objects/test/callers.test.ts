@@ -86,7 +86,7 @@ test('functions that run later see the user of their caller, or none', async (t)
   await until('the job is done', () => doneFor.length === 1);
   assert.deepEqual(doneFor, [undefined]);
 
-  const leader = await user.run('kim', () => node.client().lead('boss', () => user.getStore()));
+  const leader = await user.run('kim', () => node.lead('boss', () => user.getStore()));
   assert.equal(leader, 'kim');
 });
 

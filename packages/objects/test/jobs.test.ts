@@ -103,7 +103,7 @@ test('errors of a job in an outage are one line with its name', async (t) => {
 
 test('a job is done even if several servers die while doing it', async () => {
   await using node = await createTestNode();
-  const connection = node.client();
+  const connection = node;
   const queue = new Queue('report', { connection });
   await queue.add('report', 'sales');
   // Takes the job again and again, and never ends it.
@@ -250,7 +250,7 @@ test('a result that is too large fails the job without another attempt, and a la
     assert.equal(await step('rows', () => textOf(inStep)), textOf(inStep));
     return textOf(atEnd);
   });
-  const queue = new Queue('load', { connection: node.client({ timeoutMs: 60_000 }) });
+  const queue = new Queue('load', { connection: node });
   const sizes = [
     [9, 6],
     [11, 0],
@@ -277,7 +277,7 @@ test('a job fails whatever it throws', async (t) => {
   const thrown = ['card declined', undefined, { code: 7 }, named];
   const fail = node.job('fail', (at: number) => Promise.reject(thrown[at]), { attempts: 2, backoff: 1 });
   await node.update(() => thrown.forEach((_, at) => void fail(at)));
-  const queue = new Queue('fail', { connection: node.client() });
+  const queue = new Queue('fail', { connection: node });
   await until('the jobs have failed', async () => (await queue.getFailedCount()) === thrown.length);
   const reasons = (await queue.getFailed()).map(({ failedReason }) => failedReason);
   assert.deepEqual(reasons.sort(), ['card declined', 'later', 'undefined', '{ code: 7 }']);
@@ -311,7 +311,7 @@ test('a job that another server has taken over stores nothing more', async () =>
     if (attempts > 1) return;
     const { token, id } = running as unknown as { readonly token: string; readonly id: string };
     const giveBack = ['moveJobFromActiveToWait', 'bull:write', Date.now(), id, token];
-    await node.client().machine('job').propose(JSON.stringify(giveBack));
+    await node.machine('job').propose(JSON.stringify(giveBack));
     const late = [write('late '), running.step('late', () => 1), running.step('later', () => write('late '))];
     await Promise.all(late.map((each) => each.catch((error) => refused.push(error.message))));
   });
@@ -323,7 +323,7 @@ test('a job that another server has taken over stores nothing more', async () =>
 
 test('a job with a schedule is done at its time, until no server defines the schedule', async () => {
   await using node = await createTestNode();
-  const queue = new Queue('report', { connection: node.client() });
+  const queue = new Queue('report', { connection: node });
   let nights = 0;
   let formerNights = 0;
   node.job('report', () => void nights++, { cron: '0 3 * * *', tz: 'Europe/Berlin' });
@@ -332,7 +332,7 @@ test('a job with a schedule is done at its time, until no server defines the sch
   await node.advance(24 * HOUR_MS);
   await until('the report is sent', () => nights === 1);
   // As a former version of the app has left it behind.
-  const former = new Queue('former', { connection: node.client() });
+  const former = new Queue('former', { connection: node });
   await former.upsertJobScheduler('cron', { pattern: '0 3 * * *' }, { name: 'former' });
   node.job('former', () => void formerNights++);
   await node.advance(24 * HOUR_MS);
@@ -355,7 +355,7 @@ test('one change can add thousands of jobs, of which each is done once', async (
 
 test('the last definition of a job counts, as when a module is loaded again', async () => {
   await using node = await createTestNode();
-  const queue = new Queue('report', { connection: node.client() });
+  const queue = new Queue('report', { connection: node });
   const done: number[] = [];
   const attemptsOf = (version: number) => Math.min(version, 2);
   const define = (version: number) =>
@@ -434,7 +434,7 @@ test('a step is stored when an outage ends, and its work is not done again', asy
 
 test('what was due while no server defined the schedule is done when one does', async () => {
   await using node = await createTestNode();
-  const queue = new Queue('report', { connection: node.client() });
+  const queue = new Queue('report', { connection: node });
   const options = { removeOnComplete: true };
   await queue.upsertJobScheduler('cron', { pattern: '0 3 * * *' }, { name: 'report', opts: options });
   let nights = 0;

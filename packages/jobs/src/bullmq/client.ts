@@ -1,5 +1,5 @@
 // The parts of a client that queues use. These are interfaces, so that they fit the clients from every copy of
-// `@paxmesh/client`, such as `app.paxmesh.client()`.
+// `@paxmesh/client`, such as `app.paxmesh`.
 
 interface Waiting {
   /** The node responds as soon as the answer is not null, or after this time. */

@@ -21,7 +21,7 @@ const PROGRAM = `
   await app.register(paxmesh, { node: 'a', members: 'a=http://127.0.0.1:1', store: 'memory:', allowUnsafeStore: true });
   await app.listen({ host: '127.0.0.1', port: 0 });
   await app.paxmesh.whenReady();
-  const connection = app.paxmesh.client();
+  const connection = app.paxmesh;
   const users = [new Worker('mails', async () => undefined, { connection }), new QueueEvents('mails', { connection })];
   await Promise.all(users.map((user) => user.waitUntilReady()));
   await new Promise((resolve) => setTimeout(resolve, 300));
@@ -52,7 +52,7 @@ async function appWithNode(store = 'memory:') {
 
 test('closing an app waits for its running jobs and starts no others, even if the worker is closed later', async () => {
   const app = await appWithNode();
-  const connection = app.paxmesh.client();
+  const connection = app.paxmesh;
   const started: string[] = [];
   const work = async ({ name }: { readonly name: string }) => {
     started.push(name);
@@ -94,7 +94,7 @@ test('an app closes even if a job never ends, and the next one does the job', as
     const app = await appWithNode(`embedded:${folder}`);
     await app.listen({ host: '127.0.0.1', port: 0 });
     await app.paxmesh.whenReady();
-    const connection = app.paxmesh.client();
+    const connection = app.paxmesh;
     if (round === 'first') await new Queue('mails', { connection }).add('endless', null);
     const worker = new Worker('mails', () => new Promise(() => undefined), { connection });
     worker.on('stalled', (id) => stalled.push(id));

@@ -22,7 +22,7 @@ before(async () => {
   await app.register(paxmesh, ALONE);
   url = await app.listen({ host: '127.0.0.1', port: 0 });
   await app.paxmesh.whenReady();
-  connection = app.paxmesh.client();
+  connection = app.paxmesh;
 });
 after(() => app.close());
 
