@@ -19,7 +19,7 @@ class Compared {
     this.group = new TestGroup({ self, machines: [{ name: 'm', apply: () => ({ result: null }), ...more }] });
     this.group.setMembership(membership);
     this.group.components.replicated.metadata.versions = new Map([['m', 1]]);
-    this.group.components.replicated.digest = () => this.sum;
+    this.group.components.replicated.snapshots.digest = () => this.sum;
   }
 
   applies(instance = AT): void {

@@ -79,7 +79,7 @@ export class StateRepair {
     try {
       await store.dropCheckpoint(group, FORMER_STATE);
       if (!replicated.isWhole || !capacity.hasRoomFor(FORMER_BYTES_MAX)) return;
-      await writeBlocks(store, group, FORMER_STATE, beginningOf(replicated.capture(), FORMER_BYTES_MAX));
+      await writeBlocks(store, group, FORMER_STATE, beginningOf(replicated.snapshots.capture(), FORMER_BYTES_MAX));
     } catch (error) {
       // The repair matters more than the report.
       const reason = `the state that differs could not be kept: ${String(error)}`;

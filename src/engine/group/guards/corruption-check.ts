@@ -4,7 +4,7 @@
 // difference is only reported.
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { quorumOf, votersOf } from '../../../core/membership.js';
-import type { MachineDigest } from '../../../state/replicated-state.js';
+import type { MachineDigest } from '../../../state/snapshot/state-snapshots.js';
 import type { StateSum } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
 import { DIFFERENCE_VARIABLE, type Difference, type GroupHealth } from './group-health.js';
@@ -48,8 +48,8 @@ export class CorruptionCheck {
     const { replicated } = this.#group;
     if (!replicated.isWhole) return;
     try {
-      const digests = replicated.digests();
-      this.#own.set(instance, { instance, sum: replicated.digest(digests), digests });
+      const digests = replicated.snapshots.digests();
+      this.#own.set(instance, { instance, sum: replicated.snapshots.digest(digests), digests });
     } catch (error) {
       // Without a digest the state cannot be compared, but the commands have taken effect.
       this.#group.trace({ name: 'digest-failed', level: 'error', facts: { instance, reason: String(error) } });
