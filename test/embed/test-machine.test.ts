@@ -1,27 +1,18 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
-import { after, before, test } from 'node:test';
+import { buffer, text } from 'node:stream/consumers';
+import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { deserialize, serialize } from 'node:v8';
 import { crc32 } from 'node:zlib';
 import { ClassicLevel } from 'classic-level';
 import { jsonDraft, type StateMachine } from '../../src/state/state-machine.js';
 import { testMachine } from '../../src/test.js';
-
-// testMachine checks fewer states when it runs out of time, so the time only passes when it looks at the clock.
-before(() => {
-  let nowMs = performance.now();
-  performance.now = () => {
-    nowMs += 0.01;
-    return nowMs;
-  };
-});
-after(() => Reflect.deleteProperty(performance, 'now'));
 
 const ROOT = join(import.meta.dirname, '..', '..', '..');
 const COMMANDS = ['tea', 'café', 'milk', 'rum'];
@@ -81,7 +72,16 @@ function fail(): never {
 const BARE = { query: undefined, snapshot: undefined, restore: undefined };
 const LINES = restoring(async (parts) => (await text(parts)).split('\n').slice(0, -1));
 const HALFWAY = adding((item, { items }) => (item === 'rum' ? items.push(item) && fail() : item));
-const TIMER: Members = { dueAtMs: 60_000, due: () => jsonDraft('tick') };
+/** Each tick is an item, and moves the timer ahead by a minute. */
+function ticking(members: Members = {}, msOf = (ticks: number) => 60_000 * (ticks + 1)): () => StateMachine {
+  const create = list({ due: () => jsonDraft('tick'), ...members });
+  return () => {
+    const machine = create() as List;
+    const get = () => msOf(machine.items.filter((item) => `${item}`.includes('tick')).length);
+    return Object.defineProperty(machine, 'dueAtMs', { get });
+  };
+}
+const SCRATCH = Buffer.alloc(1000);
 
 const CORRECT: Record<string, Members> = {
   'has only apply': BARE,
@@ -90,7 +90,26 @@ const CORRECT: Record<string, Members> = {
   'answers with the time': { query: () => Date.now() },
   'refuses unknown questions': { query: fail },
   'decides in beforePropose': { beforePropose: () => jsonDraft([randomUUID(), Date.now()]) },
-  'has a timer that repeats': TIMER,
+  'changes and keeps its input': {
+    ...BARE,
+    apply({ bytes }: Command) {
+      return { result: this.items.push(bytes.reverse()) };
+    },
+  },
+  'reuses a chunk': {
+    *snapshot() {
+      for (const item of this.items) yield SCRATCH.subarray(0, SCRATCH.write(`${item}\n`));
+    },
+    ...LINES,
+  },
+  'uses v8.serialize': {
+    ...adding((item) => item.length / 2),
+    snapshot() {
+      return [serialize(this.items)];
+    },
+    ...restoring(async (parts) => deserialize(await buffer(parts))),
+  },
+  'sets a timer that leaves the state alone': adding((item) => setTimeout(() => {}, 1) && item),
   'has a shadow': { shadow: list() },
   'writes the date into its snapshot': {
     snapshot() {
@@ -126,11 +145,12 @@ for (const [what, members] of Object.entries(CORRECT)) {
   test(`testMachine accepts a machine that ${what}`, () => testMachine(list(members), COMMANDS));
 }
 
+test('testMachine accepts a timer that repeats', () => testMachine(ticking(), COMMANDS));
+
 let outside = 0;
-const SCRATCH = Buffer.alloc(1000);
 
 /** Each with the problem and the command that the error must name. */
-const CARELESS: Record<string, readonly [Members, string, string]> = {
+const CARELESS: Record<string, readonly [Members | (() => StateMachine), string, string]> = {
   'stores the year': [
     adding((item) => (item === 'milk' ? new Date().getFullYear() : item)),
     'apply is not deterministic',
@@ -146,23 +166,37 @@ const CARELESS: Record<string, readonly [Members, string, string]> = {
     'tea, with version 1',
   ],
   'reads the clock when its timer fires': [
-    { ...TIMER, ...adding((item) => (item === '"tick"' ? Date.now() : item)) },
+    ticking(adding((item) => (item === '"tick"' ? `tick ${Date.now()}` : item))),
     'not deterministic',
     'the command of due',
   ],
-  'changes its input': [
-    { apply: ({ bytes }: Command) => ({ result: bytes.reverse()[0] }) },
-    'changes its input',
+  'uses the time zone': [adding(() => new Date(0).getHours()), 'not deterministic', 'tea'],
+  'sets a timer': [
+    adding((item, { items }) => setTimeout(() => items.pop(), 900_000).unref() && item),
+    'sets a timer',
     'tea',
   ],
-  'keeps its input': [
+  'takes dueAtMs from the wall clock': [ticking({}, () => Date.UTC(2030, 0)), 'dueAtMs is wrong', 'tea'],
+  'has dueAtMs as a method': [{ dueAtMs: () => 1, due: () => jsonDraft('tick') }, 'dueAtMs is wrong', 'tea'],
+  'has dueAtMs without due': [{ dueAtMs: 1000 }, 'dueAtMs is wrong', 'tea'],
+  'never ends its timer': [ticking({}, () => 1000), 'does not end the timer', 'the command of due'],
+  'throws on its due command': [
+    ticking(adding((item) => (item === '"tick"' ? fail() : item))),
+    'does not end the timer',
+    'the command of due',
+  ],
+  'takes the instance for an id': [
     {
-      apply({ bytes }: Command) {
-        return { result: this.items.push(bytes) };
+      apply({ bytes }: Command, { instance }: { instance: number }) {
+        this.items = [
+          ...this.items.filter((item) => !`${item}`.startsWith(`${instance} `)),
+          `${instance} ${textOf(bytes)}`,
+        ];
+        return { result: null };
       },
     },
-    'apply keeps the buffer',
-    'tea',
+    'overwrite each other',
+    'rum',
   ],
   'throws halfway': [HALFWAY, 'apply throws halfway', 'command 4 of 4, rum'],
   'throws halfway and shows no state': [{ ...HALFWAY, ...BARE }, 'apply throws halfway', 'command 4 of 4, rum'],
@@ -189,28 +223,8 @@ const CARELESS: Record<string, readonly [Members, string, string]> = {
     'beforePropose changes the state',
     'tea',
   ],
-  'returns no command from due': [{ ...TIMER, due: () => 'tick' }, 'due fails', 'the command of due'],
+  'returns no command from due': [ticking({ due: () => 'tick' }), 'due fails', 'the command of due'],
   'returns text from snapshot': [{ snapshot: () => ['[]'] }, 'snapshot fails', 'the start'],
-  'reuses a chunk': [
-    {
-      *snapshot() {
-        const chunk = Buffer.alloc(64);
-        for (const item of this.items) yield chunk.subarray(0, chunk.write(`${item}\n`));
-      },
-      ...LINES,
-    },
-    'snapshot reuses a buffer',
-    'café',
-  ],
-  'fills the same buffer for each snapshot': [
-    {
-      snapshot() {
-        return [SCRATCH.subarray(0, SCRATCH.write(JSON.stringify(this.items)))];
-      },
-    },
-    'snapshot reuses a buffer',
-    'tea',
-  ],
   'reads its state late': [
     {
       async *snapshot() {
@@ -270,32 +284,55 @@ const CARELESS: Record<string, readonly [Members, string, string]> = {
 for (const [what, [members, problem, command]] of Object.entries(CARELESS)) {
   test(`testMachine reports a machine that ${what}`, async () => {
     const message = new RegExp(`^machine list: .*${problem}.*\n  at: .*${command}.*\n  found: .+\n  rule: .+$`);
-    await assert.rejects(testMachine(list(members), COMMANDS), { message });
+    await assert.rejects(testMachine(typeof members === 'function' ? members : list(members), COMMANDS), { message });
   });
 }
 
-test('testMachine reports a state that shares its bytes with a chunk, and accepts a copy', async () => {
-  const counter =
-    (chunkOf: (counts: Buffer) => Buffer, stateOf = (chunks: Buffer[]): Buffer => Buffer.concat(chunks)) =>
-    (): StateMachine => {
-      let counts: Buffer = Buffer.alloc(1);
-      return {
-        name: 'counter',
-        apply: () => ({ result: counts.writeUInt8(counts.readUInt8() + 1) }),
-        snapshot: () => [chunkOf(counts)],
-        async restore(parts) {
-          const read = stateOf(await Readable.from(parts).toArray());
-          return () => {
-            counts = read;
-          };
-        },
-      };
+/** Counts its commands in a file. */
+function counter({ storesInstance = true, readsPending = true }): (folder: string) => StateMachine {
+  return (folder) => {
+    const file = join(folder, 'counter.json');
+    let [stored, instance]: [number, number | null] = existsSync(file)
+      ? JSON.parse(readFileSync(file, 'utf8'))
+      : [0, null];
+    let pending = 0;
+    return {
+      name: 'counter',
+      apply() {
+        pending += 1;
+        return { result: stored + (readsPending ? pending : 1) };
+      },
+      commit(last) {
+        [stored, instance, pending] = [stored + pending, last, 0];
+        writeFileSync(file, JSON.stringify([stored, storesInstance ? instance : null]));
+      },
+      checkpointInstance: () => instance,
     };
-  await testMachine(counter(Buffer.from), COMMANDS);
-  const live = counter((counts) => counts);
-  await assert.rejects(testMachine(live, COMMANDS), /snapshot returns a buffer that the machine keeps changing\n.*tea/);
-  const keeping = counter(Buffer.from, ([chunk]) => chunk as Buffer);
-  await assert.rejects(testMachine(keeping, COMMANDS), /restore keeps the buffer of a chunk\n.*café/);
+  };
+}
+
+test('testMachine reports a database that loses its instance, or the commands that share one', async () => {
+  await testMachine(counter({}), COMMANDS);
+  await assert.rejects(testMachine(counter({ storesInstance: false }), COMMANDS), /a restarted node has another state/);
+  await assert.rejects(testMachine(counter({ readsPending: false }), COMMANDS), /does not see the earlier commands/);
+});
+
+test('testMachine upgrades a node from the former version', async () => {
+  const former = list();
+  await testMachine(list(CORRECT['changes its rule and its snapshot with the version']), COMMANDS, {
+    former: list({ digest: () => 1 }),
+  });
+  const withoutIf = list({ version: 2, apply: () => ({ result: 'new' }) });
+  await assert.rejects(testMachine(withoutIf, COMMANDS, { former }), /former version have another effect/);
+  const otherFormat = list({
+    version: 2,
+    snapshot() {
+      return [Buffer.from(JSON.stringify({ items: this.items }))];
+    },
+    ...restoring(async (parts) => JSON.parse(await text(parts)).items ?? []),
+  });
+  await assert.rejects(testMachine(otherFormat, COMMANDS, { former }), /does not read the snapshot of the former/);
+  await assert.rejects(testMachine(former, COMMANDS, { previous: former } as object), /has no option previous/);
 });
 
 test('testMachine asks for better commands if fewer than half are applied', async () => {
@@ -317,7 +354,7 @@ test('each machine gets an empty folder, which is deleted after its last write a
   const folders: string[] = [];
   const before = [Date, Date.now, Math.random];
   await testMachine(async (folder) => {
-    assert.deepEqual(readdirSync(folder), []);
+    if (!folders.includes(folder)) assert.deepEqual(readdirSync(folder), []);
     folders.push(folder);
     open.add(folder);
     let stored: number | null = null;
@@ -330,7 +367,8 @@ test('each machine gets an empty folder, which is deleted after its last write a
     };
     return { ...list(BARE)(), commit, checkpointInstance: () => stored, close: () => open.delete(folder) };
   }, COMMANDS);
-  assert.equal(new Set(folders).size, folders.length);
+  // The node restarts twice on the same one.
+  assert.equal(new Set(folders).size, folders.length - 2);
   assert.deepEqual([folders.filter(existsSync), open.size], [[], 0]);
   assert.deepEqual([Date, Date.now, Math.random], before);
 });

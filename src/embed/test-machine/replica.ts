@@ -38,8 +38,6 @@ export interface State {
   readonly chunks: readonly Buffer[] | undefined;
 }
 
-type GivenChunk = readonly [chunk: Uint8Array, copy: Buffer];
-
 /** How long a database can take to finish its writes. */
 const WRITE_MS_MAX = 1000;
 
@@ -49,8 +47,6 @@ export class Replica {
   writesLater = false;
   /** The last instance that its database has to store. */
   #toStore: number | null = null;
-  /** The chunks of the last snapshot. */
-  #given: GivenChunk[] = [];
 
   constructor(machine: StateMachine) {
     this.machine = machine;
@@ -76,18 +72,21 @@ export class Replica {
     });
   }
 
-  /** `bytes`: the machine's copy of the command. */
-  apply(entry: Entry, draft: Draft, bytes = Buffer.from(draft.bytes)): Outcome {
+  apply(entry: Entry, draft: Draft): Outcome {
     const { name, commit, checkpointInstance } = this.machine;
     const { instance } = entry.context;
     const id = { origin: entry.sent === undefined ? 'test$' : 'test', sequence: instance };
-    const command = { id, machine: name, encoding: draft.encoding, bytes, key: null, ifMaster: null };
+    const command = { id, machine: name, ...ownDraft(draft), key: null, ifMaster: null };
     const outcome = this.#mayThrow('returns', entry, () => {
       return outcomeFrom(this.#call('apply', command, { ...entry.context }));
     });
-    if (!bytes.equals(draft.bytes)) throw this.broken('changesInput', entry, `the bytes are now ${shown(bytes)}`);
     if (checkpointInstance !== undefined && commit === undefined && 'result' in outcome) this.#toStore = instance;
     return outcome;
+  }
+
+  /** Called when a node has given the machine an instance that its database has to store. */
+  mustStore(instance: number): void {
+    if (this.machine.checkpointInstance !== undefined) this.#toStore = instance;
   }
 
   commit(entry: Entry): void {
@@ -117,12 +116,10 @@ export class Replica {
 
   /** Calls `meanwhile` at the first moment at which a node could apply further commands. */
   async snapshot(entry: Entry, meanwhile?: () => void): Promise<Buffer[]> {
-    const former = this.#given;
-    this.#checkChunks('liveChunk', entry, former);
-    this.#given = [];
+    const copies: Buffer[] = [];
     const take = (chunk: unknown): void => {
       if (!(chunk instanceof Uint8Array)) throw new WrongReturn(`a chunk is ${shown(chunk)}, not bytes`);
-      this.#given.push([chunk, Buffer.from(chunk)]);
+      copies.push(Buffer.from(chunk));
     };
     try {
       const chunks = Object(this.#call('snapshot', agreedAt(entry)));
@@ -135,8 +132,7 @@ export class Replica {
     } catch (error) {
       throw this.#failed('snapshot', entry, error);
     }
-    this.#checkChunks('reusesChunk', entry, [...this.#given, ...former]);
-    return this.#given.map(([, copy]) => copy);
+    return copies;
   }
 
   /** Returns the function that switches to the state after `entry`. */
@@ -167,11 +163,6 @@ export class Replica {
 
   #isStored(): boolean {
     return this.#toStore === null || (this.machine.checkpointInstance?.() ?? -1) >= this.#toStore;
-  }
-
-  #checkChunks(rule: Rule, entry: Entry, given: readonly GivenChunk[]): void {
-    const [chunk, copy] = given.find(([chunk, copy]) => !copy.equals(chunk)) ?? [];
-    if (chunk !== undefined) throw this.broken(rule, entry, `a chunk has changed from ${contrast(copy, chunk, 'to')}`);
   }
 
   #call(method: keyof StateMachine, ...args: unknown[]): unknown {
@@ -209,7 +200,7 @@ function ownDraft({ encoding, bytes }: Draft): Draft {
   return { encoding, bytes: Buffer.from(bytes) };
 }
 
-function outcomeFrom(returned: unknown): Outcome {
+export function outcomeFrom(returned: unknown): Outcome {
   if (typeof returned !== 'object') throw new WrongReturn(`it returns ${shown(returned)}`);
   const { result, rejected, facts } = Object(returned);
   const copy = jsonCopyOf('result' in Object(returned) ? { result: result ?? null } : { rejected, facts });
@@ -224,7 +215,7 @@ export function isSame(one: unknown, other: unknown): boolean {
 
 const SHOWN_MAX = 100;
 
-function textOf(value: unknown): string {
+export function textOf(value: unknown): string {
   if (typeof value !== 'object' && typeof value !== 'string') return String(value);
   if (!(value instanceof Uint8Array)) {
     try {
@@ -246,10 +237,10 @@ export function shown(value: unknown, from = 0): string {
 }
 
 /** Shows two values around their first difference. */
-export function contrast(actual: unknown, expected: unknown, between = 'instead of'): string {
+export function contrast(actual: unknown, expected: unknown): string {
   const [one, other] = [textOf(actual), textOf(expected)];
   let same = 0;
   while (same < one.length && one[same] === other[same]) same += 1;
   const from = same < SHOWN_MAX - 20 ? 0 : same - 20;
-  return `${shown(actual, from)} ${between} ${shown(expected, from)}`;
+  return `${shown(actual, from)} instead of ${shown(expected, from)}`;
 }

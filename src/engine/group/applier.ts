@@ -6,6 +6,7 @@ import type { InstanceId, Millis } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';
 import { batchTimeMs } from '../../state/format/batch.js';
 import { messageOf } from '../../state/format/message-of.js';
+import { OldRuleMissing } from '../../state/state-machine.js';
 import { APPLY_AGAIN_MS, APPLY_AGAIN_MS_MAX } from '../limits.js';
 import type { Timer } from '../ports.js';
 import type { GroupComponents } from './group-components.js';
@@ -31,6 +32,8 @@ export class Applier {
   #closed = false;
   /** True while the state is wrong. A checkpoint will replace it, so nothing is applied to it. */
   isStopped = false;
+  /** True while the group is halted at a command of an old version of its machine. A later checkpoint ends that. */
+  lacksOldRule = false;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -136,6 +139,7 @@ export class Applier {
     this.#busy = false;
     if (this.#halted === null) return;
     this.#halted = null;
+    this.lacksOldRule = false;
     this.#retryMs = APPLY_AGAIN_MS;
     this.#group.trace({ name: 'resumed', level: 'error', facts: { reason: null } });
   }
@@ -160,6 +164,7 @@ export class Applier {
     const halted = `the group is halted on this node at instance ${this.applied + 1}: ${reason}`;
     if (halted !== this.#halted) this.#group.trace({ name: 'halted', level: 'error', facts: { reason: halted } });
     this.#halted = halted;
+    this.lacksOldRule = error instanceof OldRuleMissing;
     this.#group.applyFailed(this.#halted);
     this.#retry = this.#group.clock.after(this.#retryMs, () => void this.#tryAgain());
     this.#retryMs = Math.min(this.#retryMs * 2, APPLY_AGAIN_MS_MAX);

@@ -1,7 +1,7 @@
 // Compares this node's state with that of its peers, to find machines that are not deterministic. All nodes compute and
 // report a checksum of their state after certain instances. A node whose checksum differs from a majority's takes over
 // their state (checkpoints/state-repair.ts), because its answers would be wrong. Between different versions of a machine, a
-// difference is only reported.
+// difference is only reported, and so is one between the state that this node had when it stopped and the one that it replays.
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { quorumOf, votersOf } from '../../../core/membership.js';
 import type { MachineDigest } from '../../../state/snapshot/state-snapshots.js';
@@ -15,6 +15,16 @@ type Uses = Pick<GroupComponents, 'clock' | 'loop' | 'replicated' | 'self' | 'tr
 /** A checksum is computed after instances whose id is a multiple of this. */
 export const SUM_EVERY_INSTANCES = 64;
 const SUMS_KEPT = 128;
+export const STOPPED_VARIABLE = 'stopped';
+
+/** The digests of the user's machines when the last process stopped. */
+interface Stopped {
+  /** The last applied instance. */
+  readonly version: InstanceId;
+  /** Of the log up to there, because a recovered group can have other values in the same instances. */
+  readonly checksum: number;
+  readonly digests: readonly MachineDigest[];
+}
 
 /** The nodes with the state that a majority of the voters has, or null if no state has a majority. */
 type Majority = 'mine' | 'theirs' | null;
@@ -30,6 +40,7 @@ export class CorruptionCheck {
   readonly #traced = new Map<InstanceId, Majority>();
   /** The last difference to another version that was traced, by peer. */
   readonly #acrossVersions = new Map<NodeId, string>();
+  #stopped: Stopped | null = null;
   /** After how many instances the states of two nodes differed. */
   differences = 0;
 
@@ -43,20 +54,50 @@ export class CorruptionCheck {
     return [...this.#own.values()].at(-1) ?? null;
   }
 
+  /** Must be called before the log is replayed. */
+  loaded(variables: ReadonlyMap<string, string>): void {
+    this.#stopped = JSON.parse(variables.get(STOPPED_VARIABLE) ?? 'null');
+  }
+
   applied(instance: InstanceId): void {
+    if (instance === this.#stopped?.version) this.#compareWithStopped(this.#stopped);
     if (instance % SUM_EVERY_INSTANCES !== 0) return;
-    const { replicated } = this.#group;
-    if (!replicated.isWhole) return;
-    try {
-      const digests = replicated.snapshots.digests();
-      this.#own.set(instance, { instance, sum: replicated.snapshots.digest(digests), digests });
-    } catch (error) {
-      // Without a digest the state cannot be compared, but the commands have taken effect.
-      this.#group.trace({ name: 'digest-failed', level: 'error', facts: { instance, reason: String(error) } });
-      return;
-    }
+    const digests = this.#digests(instance);
+    if (digests === null) return;
+    this.#own.set(instance, { instance, sum: this.#group.replicated.snapshots.digest(digests), digests });
     dropOldest(this.#own);
     this.#compare(instance);
+  }
+
+  /** Returns what the next process must get when it replays the log with its code, or null if there is nothing to compare. */
+  get stopped(): Stopped | null {
+    const { applied, codeVersions, metadata } = this.#group.replicated;
+    if (codeVersions.size === 0 || this.#health.isCorrupt) return null;
+    const digests = this.#digests(applied)?.filter(({ name }) => codeVersions.has(name));
+    return digests === undefined ? null : { version: applied, checksum: metadata.checksum, digests };
+  }
+
+  #digests(instance: InstanceId): readonly MachineDigest[] | null {
+    const { replicated, trace } = this.#group;
+    if (!replicated.isWhole) return null;
+    try {
+      return replicated.snapshots.digests();
+    } catch (error) {
+      // Without a digest the state cannot be compared, but the commands have taken effect.
+      trace({ name: 'digest-failed', level: 'error', facts: { instance, reason: String(error) } });
+      return null;
+    }
+  }
+
+  /** After a deploy, all nodes may have the same wrong state, so only the former process can tell. */
+  #compareWithStopped({ version: instance, checksum, digests }: Stopped): void {
+    if (checksum !== this.#group.replicated.metadata.checksum) return;
+    const pairs = pairsOf({ digests: this.#digests(instance) ?? [] }, { digests });
+    const machines = pairs.flatMap(([own, former]) => (own.digest === former.digest ? [] : own.name)).join(', ');
+    if (machines === '') return;
+    this.differences++;
+    const detail = `replaying the log has given ${machines} another state than before this node stopped; deploy the former code again, and make each change of apply or digest wait for a new version`;
+    this.#group.trace({ name: 'state-differs', level: 'error', facts: { instance, machines, detail } });
   }
 
   heard(peer: NodeId, state: StateSum): void {
@@ -142,7 +183,10 @@ export class CorruptionCheck {
 }
 
 /** Returns the digests of the machines that both nodes have. */
-function pairsOf(mine: StateSum, theirs: StateSum): (readonly [MachineDigest, MachineDigest])[] {
+function pairsOf(
+  mine: Pick<StateSum, 'digests'>,
+  theirs: Pick<StateSum, 'digests'>,
+): (readonly [MachineDigest, MachineDigest])[] {
   return mine.digests.flatMap((own) =>
     theirs.digests.filter(({ name }) => name === own.name).map((other) => [own, other] as const),
   );

@@ -1,0 +1,40 @@
+import type { Millis } from '../core/ids.js';
+import type { Clock } from '../engine/ports.js';
+import { systemClock } from '../engine/system-clock.js';
+
+/** After a longer step, a node would drop its input, as after a pause of the process. */
+export const STEP_MS_MAX = 50_000;
+
+interface Timer {
+  readonly dueAt: Millis;
+  readonly fire: () => void;
+}
+
+/** The system clock, moved ahead. */
+export class MovedClock implements Clock {
+  #aheadMs = 0;
+  readonly #timers = new Set<Timer>();
+
+  now = (): Millis => systemClock.now() + this.#aheadMs;
+  wallMs = (): Millis => systemClock.wallMs() + this.#aheadMs;
+  readonly defer = systemClock.defer;
+  readonly random = systemClock.random;
+
+  after = (ms: Millis, work: () => void): { cancel: () => void } => {
+    const timer = { dueAt: this.now() + ms, fire: () => end(work) };
+    const end = (then?: () => void): void => {
+      this.#timers.delete(timer);
+      waiting.cancel();
+      then?.();
+    };
+    const waiting = systemClock.after(ms, timer.fire);
+    this.#timers.add(timer);
+    return { cancel: () => end() };
+  };
+
+  advance(ms: Millis): void {
+    this.#aheadMs += ms;
+    const now = this.now();
+    for (const timer of [...this.#timers]) if (timer.dueAt <= now) timer.fire();
+  }
+}
