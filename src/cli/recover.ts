@@ -1,6 +1,7 @@
 // Turns the groups in the stores of survivors into a new cluster of one node: see recover-group.ts. No other member
 // may be running, so this first checks the stores' locks, Redis and the addresses of all members.
 import { randomBytes } from 'node:crypto';
+import { httpOrigin } from '../engine/http-origin.js';
 import { type GroupWrites, type LogStore, type StoreWrite, WHOLE_STORE } from '../engine/log-store.js';
 import { continueGroup } from '../engine/offline/continue-group.js';
 import { copyGroup, type Gathered, listedGroups, planGathering, type Source } from '../engine/offline/gather-groups.js';
@@ -11,7 +12,6 @@ import {
   planRecovery,
   type RecoveryOptions,
 } from '../engine/offline/recover-group.js';
-import { httpOrigin } from '../http/http-origin.js';
 import { nodeAt } from '../node/discovery.js';
 import { warnOfMissingPackages } from '../node/missing-packages.js';
 import { MAIN, nameOf } from '../state/system/groups.js';

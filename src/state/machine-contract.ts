@@ -1,4 +1,4 @@
-// The contract of a machine of bytes, as users write it (docs/state-machines.md). All nodes apply the same commands in the same
+// The contract of a machine of bytes, as users write it (docs/byte-machines.md). All nodes apply the same commands in the same
 // order, each exactly once. A machine gets its own copy of each command, and the engine copies whatever a machine returns.
 import type { InstanceId, Millis } from '../core/ids.js';
 import type { Encoding, ProposalId } from './format/command.js';

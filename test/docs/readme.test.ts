@@ -4,6 +4,7 @@ import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { CLI } from '../cluster/node-process.js';
 import { scratchDirectory } from '../scratch.js';
 import { runFastifyApp } from './fastify-app.js';
 import { runPage } from './run-page.js';
@@ -13,9 +14,12 @@ const read = (file: string): string => readFileSync(join(ROOT, file), 'utf8');
 
 test('the commands of README.md print what it shows, when each block is pasted', () => runPage('README.md'));
 
+test('they print the same with Redis', () => runPage('README.md', { dev: [CLI, 'dev', '--store', 'redis'] }));
+
 test('the documents show the programs of examples as they are', () => {
   const isIn = (document: string, program: string) => read(document).includes(`\n${read(program)}\`\`\`\n`);
   assert.ok(isIn('README.md', 'examples/fastify.js'));
+  assert.ok(isIn('README.md', 'examples/seats.ts'));
   assert.ok(isIn('packages/objects/README.md', 'packages/objects/examples/server.js'));
   assert.ok(isIn('packages/objects/README.md', 'packages/objects/examples/public/index.html'));
 });

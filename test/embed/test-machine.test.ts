@@ -9,7 +9,6 @@ import { buffer, text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { deserialize, serialize } from 'node:v8';
-import { crc32 } from 'node:zlib';
 import { ClassicLevel } from 'classic-level';
 import { jsonDraft, type StateMachine } from '../../src/state/state-machine.js';
 import { testMachine } from '../../src/test.js';
@@ -376,15 +375,14 @@ test('each machine gets an empty folder, which is deleted after its last write a
 /** The examples start servers when they are imported, so this takes only their class. */
 function classIn(file: string, name: string) {
   const [code] = new RegExp(`^class ${name} .*?^}`, 'ms').exec(readFileSync(join(ROOT, file), 'utf8')) ?? [];
-  const scope = { text, crc32, ClassicLevel, createInterface, Readable, written: [], console: { log() {} } };
+  const scope = { text, ClassicLevel, createInterface, Readable, written: [], console: { log() {} } };
   return new Function(...Object.keys(scope), `return ${code}`)(...Object.values(scope));
 }
 
 test('the machines of the examples and the documents pass testMachine', async () => {
   const seats = ['row1', 'row2', 'row1'].map((seat) => ({ seat, guest: 'zoë' }));
   for (const [file, name, commands] of [
-    ['docs/state-machines.md', 'Seats', [...seats, 'no JSON']],
-    ['dist/examples/bids.js', 'HighestBid', ['ada 10', 'bob 8', 'bob 12']],
+    ['docs/byte-machines.md', 'Seats', [...seats, 'no JSON']],
     ['dist/examples/echo.js', 'Echo', COMMANDS],
     ['dist/examples/visits.js', 'Visits', COMMANDS],
   ] as const) {

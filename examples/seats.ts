@@ -1,0 +1,11 @@
+import { defineMachine, reject } from 'paxmesh';
+
+export const seats = defineMachine({
+  name: 'seats',
+  initial: () => new Map<string, string>(),
+  apply(state, { seat, guest }: { seat: string; guest: string }) {
+    if (state.has(seat)) reject(`${seat} is taken`);
+    return state.set(seat, guest).size;
+  },
+  query: (state, seat: string) => state.get(seat),
+});

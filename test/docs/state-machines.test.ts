@@ -1,0 +1,35 @@
+// only in test:all
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { createTestNode } from 'paxmesh/test';
+
+const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
+
+test('the typed machines of docs/state-machines.md compile and run', async (context) => {
+  // Inside the build, so that the programs can import the packages by their names.
+  const project = await mkdtemp(join(ROOT, 'dist/machines-'));
+  context.after(() => rm(project, { recursive: true }));
+  const page = await readFile(join(ROOT, 'docs/state-machines.md'), 'utf8');
+  const programs = [...page.matchAll(/^```ts\n([^]*?)^```$/gm)].map(([, program = '']) => program);
+  for (const [index, program] of programs.entries()) await writeFile(join(project, `${index}.ts`), program);
+  const compilerOptions = {
+    strict: true,
+    module: 'nodenext',
+    target: 'es2024',
+    skipLibCheck: true,
+    types: ['node'],
+    rootDir: '.',
+  };
+  await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+  await promisify(execFile)(join(ROOT, 'node_modules/.bin/tsc'), ['-p', project]);
+  const load = (index: number) => import(pathToFileURL(join(project, `${index}.js`)).href);
+  const [{ seats, book }, { ledger, deposit }] = await Promise.all([load(0), load(1)]);
+  await using node = await createTestNode({ machines: [seats, ledger] });
+  assert.deepEqual(await book(node), { result: 1, guest: 'ada' });
+  assert.deepEqual(await deposit(node), { result: 50, accounts: ['ada'] });
+});
