@@ -186,7 +186,7 @@ const CARELESS: Record<string, readonly [Members | (() => StateMachine), string,
   ],
   'takes the instance for an id': [
     {
-      apply({ bytes }: Command, { instance }: { instance: number }) {
+      apply(this: List, { bytes }: Command, { instance }: { instance: number }) {
         this.items = [
           ...this.items.filter((item) => !`${item}`.startsWith(`${instance} `)),
           `${instance} ${textOf(bytes)}`,
@@ -348,12 +348,13 @@ test('testMachine needs a new machine each time, and one that a node would take'
   await assert.rejects(testMachine(list({ restore: undefined }), COMMANDS), /needs both snapshot and restore/);
 });
 
-test('each machine gets an empty folder, which is deleted after its last write and close', async () => {
+test('each machine gets a new folder, which is deleted after its last write and close', async () => {
   const open = new Set<string>();
   const folders: string[] = [];
+  const files: string[] = [];
   const before = [Date, Date.now, Math.random];
   await testMachine(async (folder) => {
-    if (!folders.includes(folder)) assert.deepEqual(readdirSync(folder), []);
+    files.push(readdirSync(folder).join());
     folders.push(folder);
     open.add(folder);
     let stored: number | null = null;
@@ -366,8 +367,9 @@ test('each machine gets an empty folder, which is deleted after its last write a
     };
     return { ...list(BARE)(), commit, checkpointInstance: () => stored, close: () => open.delete(folder) };
   }, COMMANDS);
-  // The node restarts twice on the same one.
-  assert.equal(new Set(folders).size, folders.length - 2);
+  assert.equal(new Set(folders).size, folders.length);
+  // The node restarts twice.
+  assert.deepEqual(files, [...files.slice(2).fill(''), 'head', 'head']);
   assert.deepEqual([folders.filter(existsSync), open.size], [[], 0]);
   assert.deepEqual([Date, Date.now, Math.random], before);
 });

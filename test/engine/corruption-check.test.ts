@@ -29,7 +29,7 @@ class Compared {
   /** `differing`: name of the machine whose state differs. */
   hears(peer: string, sum: number, instance = AT, differing = ''): void {
     const { corruptionCheck, replicated } = this.group.components;
-    const digests = replicated
+    const digests = replicated.snapshots
       .digests()
       .map((each) => (each.name === differing ? { ...each, digest: each.digest ^ 1 } : each));
     corruptionCheck.heard(peer, { instance, sum, digests });

@@ -16,7 +16,8 @@ test('due commands do not pile up while the disk stalls', async () => {
     },
   };
   const cluster = await Cluster.start({ nodes: ['a'], machines: () => [ticker] });
-  const submit = (machine: string) => cluster.group('a').proposals.submit({ machine, ...jsonDraft('start') });
+  const submit = (machine: string) =>
+    cluster.group('a').proposals.submit({ machine, ...jsonDraft('start') }, { timeoutMs: 30_000 });
   await cluster.result(submit('ticker'));
   await cluster.until('it ticks', () => ticks >= 3);
   const resume = cluster.hangDisk('a');

@@ -25,7 +25,7 @@ const WAIT_MS_MAX = 60_000;
 const POLL_MS = 2;
 const COMMANDS_AT_ONCE = 500;
 
-/** Opens the machine on the same folder each time, and closes it afterwards. */
+/** Opens the machine on the files that it left the last time, and closes it afterwards. */
 type WithMachine = (work: (replica: Replica) => Promise<void>) => Promise<void>;
 
 interface NodeTest {
