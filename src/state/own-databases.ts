@@ -4,7 +4,7 @@
 import type { InstanceId } from '../core/ids.js';
 import type { Command } from './format/command.js';
 import type { AppliedCommand, CommandOutcome, FinalOutcome } from './outcome.js';
-import { type ApplyContext, atOnce, Halt, type StateMachine } from './state-machine.js';
+import { type ApplyContext, Halt, notPromise, type StateMachine } from './state-machine.js';
 import { textOf } from './system/idempotency-keys.js';
 
 /** The group remembers this for each command of such a machine. */
@@ -33,7 +33,7 @@ export class OwnDatabases {
   readonly #opened = new Map<string, InstanceId>();
   /** The last instance that each machine had to store. */
   readonly #given = new Map<string, InstanceId>();
-  /** As JSON, by the place of the command, oldest first. */
+  /** As JSON, by the position of the command, oldest first. */
   readonly #answers = new Map<string, string>();
   #characters = 0;
 
@@ -75,7 +75,7 @@ export class OwnDatabases {
       if (machine.commit === undefined) continue;
       this.#given.set(name, instance);
       try {
-        atOnce(machine.commit(instance));
+        notPromise(machine.commit(instance));
       } catch (error) {
         throw new Halt(`machine ${name} could not store instance ${instance}: ${String(error)}`, { cause: error });
       }
@@ -115,7 +115,7 @@ export class OwnDatabases {
 
 /** Returns the last instance in the machine's database, or -1. */
 function lastStored(machine: StateMachine): InstanceId {
-  const instance = atOnce(machine.checkpointInstance?.());
+  const instance = notPromise(machine.checkpointInstance?.());
   if (instance === null) return -1;
   if (Number.isSafeInteger(instance)) return instance as InstanceId;
   throw new TypeError(

@@ -6,10 +6,10 @@ import { copyOf, jsonCopyOf, strictJsonOf } from '../../state/copies.js';
 import { outcomeOf } from '../../state/execution.js';
 import {
   type Applied,
-  atOnce,
   checkedDraft,
   type Draft,
   type MachineContext,
+  notPromise,
   type Rejected,
   type StateMachine,
   WrongReturn,
@@ -97,7 +97,7 @@ export class Replica {
   }
 
   /** Does not call the method `without`. */
-  async state(entry: Entry, questions: readonly (string | null)[], without?: string): Promise<State> {
+  async state(entry: Entry, queries: readonly (string | null)[], without?: string): Promise<State> {
     const has = (method: keyof StateMachine) => method !== without && this.machine[method] !== undefined;
     const answers = new Map<string, unknown>();
     if (has('due')) answers.set('dueAtMs', this.machine.dueAtMs ?? null);
@@ -106,10 +106,10 @@ export class Replica {
       answers.set('digest()', digest);
     }
     const context = { machine: this.machine.name, timeMs: entry.context.timeMs };
-    for (const question of has('query') ? questions : []) {
-      // The questions are guesses, so the machine can refuse them.
-      const answer = this.#mayThrow('query', entry, () => copyOf(this.#call('query', question, context)));
-      answers.set(`query(${JSON.stringify(question)})`, answer);
+    for (const query of has('query') ? queries : []) {
+      // The queries are guesses, so the machine can refuse them.
+      const answer = this.#mayThrow('query', entry, () => copyOf(this.#call('query', query, context)));
+      answers.set(`query(${JSON.stringify(query)})`, answer);
     }
     return { answers, chunks: has('snapshot') ? await this.snapshot(entry) : undefined };
   }
@@ -166,7 +166,9 @@ export class Replica {
   }
 
   #call(method: keyof StateMachine, ...args: unknown[]): unknown {
-    return atOnce((this.machine[method] as ((...args: unknown[]) => unknown) | undefined)?.apply(this.machine, args));
+    return notPromise(
+      (this.machine[method] as ((...args: unknown[]) => unknown) | undefined)?.apply(this.machine, args),
+    );
   }
 
   #must<T>(rule: Rule, entry: Entry, run: () => T): T {

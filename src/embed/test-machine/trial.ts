@@ -34,7 +34,7 @@ export class Trial {
   readonly #open: () => Promise<Replica>;
   readonly #first: Replica;
   readonly #drafts: readonly Draft[];
-  readonly #questions: readonly (string | null)[];
+  readonly #queries: readonly (string | null)[];
   readonly #log: Entry[] = [];
   /** States that are always read and restored. */
   readonly #milestones = new Set<Entry>();
@@ -45,7 +45,7 @@ export class Trial {
     this.#open = open;
     this.#first = first;
     this.#drafts = drafts;
-    this.#questions = queriesFor(drafts);
+    this.#queries = queriesFor(drafts);
   }
 
   /** Applies the commands with `version`, and again with the machine's own, because results show the earlier state. */
@@ -100,7 +100,7 @@ export class Trial {
         } else entry.outcome = draft;
       }
       if (isMilestone) this.#milestones.add(entry);
-      if (isMilestone || this.#log.length <= STATES_MAX) entry.state = await replica.state(entry, this.#questions);
+      if (isMilestone || this.#log.length <= STATES_MAX) entry.state = await replica.state(entry, this.#queries);
       return entry;
     };
     const dueAtMs = () => this.#dueAtMs(last);
@@ -131,9 +131,9 @@ export class Trial {
       }
       version = ownVersion;
     }
-    last.state ??= await replica.state(last, this.#questions);
+    last.state ??= await replica.state(last, this.#queries);
     await sleep(2);
-    const { answers, chunks } = await withClock(CLOCK_SHIFT_MS, () => replica.state(last, this.#questions));
+    const { answers, chunks } = await withClock(CLOCK_SHIFT_MS, () => replica.state(last, this.#queries));
     for (const [call, answer] of answers) {
       if (call.startsWith('query') && !isSame(answer, last.state.answers.get(call))) this.#unsteady.add(call);
     }
@@ -221,7 +221,7 @@ export class Trial {
 
   async #compare(replica: Replica, entry: Entry, { without, isRestored }: Change = {}): Promise<void> {
     if (entry.state === undefined) return;
-    const { answers, chunks } = await replica.state(entry, this.#questions, without);
+    const { answers, chunks } = await replica.state(entry, this.#queries, without);
     for (const [call, answer] of answers) {
       const expected = entry.state.answers.get(call);
       if (!this.#unsteady.has(call) && !isSame(answer, expected)) throw this.#differs(entry, call, answer, expected);

@@ -197,8 +197,8 @@ export class Channels {
   /** Gives a message to the listeners and the peers. One of a peer only has to reach the guests of this node. */
   #deliver(message: Publish | PublishLost, sender: NodeId): void {
     for (const peer of this.#peers()) {
-      const isMeant = this.#isGuest(peer) || (sender === this.#self && this.#hostOf(peer) === undefined);
-      if (isMeant && peer !== sender) this.#transport.send(peer, NO_GROUP, message);
+      const isRecipient = this.#isGuest(peer) || (sender === this.#self && this.#hostOf(peer) === undefined);
+      if (isRecipient && peer !== sender) this.#transport.send(peer, NO_GROUP, message);
     }
     for (const listener of this.#listeners) listener(message.type === 'publish' ? message : null);
     if (this.#isSending) return;

@@ -12,7 +12,7 @@ export const KIND = {
   read: 1,
   /** A short form of the result follows. The state completes it (TableState.resultOf). */
   brief: 2,
-  /** The place in REFUSAL_CODES, the reason and perhaps the facts follow. */
+  /** The position in REFUSAL_CODES, the reason and perhaps the facts follow. */
   refused: 3,
   /** An earlier command has the same idempotency key, and its outcome is the answer. */
   repeated: 4,

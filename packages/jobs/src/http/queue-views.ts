@@ -1,7 +1,7 @@
 // What the HTTP API shows of queues and their jobs: questions to the machine `job`.
 import { isValue, type Millis } from 'paxmesh/feature';
 import { isLocked, type State } from '../state/job.js';
-import type { QueuesQuestion } from '../state/jobs.js';
+import type { QueuesQuery } from '../state/jobs.js';
 import { workOf } from '../state/moves.js';
 import { optionsOf } from '../state/options.js';
 import { keyOfQueue, nameOf } from '../state/plain-job.js';
@@ -19,7 +19,7 @@ const LINES: Readonly<Record<JobState, readonly State[]>> = {
 const STATES = Object.keys(LINES) as readonly JobState[];
 const PAGE_CHARACTERS_MAX = 4 * 1024 * 1024;
 
-export const queueList: QueuesQuestion<QueueList['items']> = (queues) => {
+export const queueList: QueuesQuery<QueueList['items']> = (queues) => {
   const now = Date.now();
   const views = Array.from(queues, ({ key, lines, head, isPaused, bytes }) => {
     const oldest = lines.wait.first ?? lines.prioritized.first ?? lines.held.first;
@@ -46,7 +46,7 @@ function waitsSince(job: Job): number {
 }
 
 /** Asks for one job, as a page. The answer is null if there is none. */
-export function jobWithId(queue: string, id: string): QueuesQuestion<string | null> {
+export function jobWithId(queue: string, id: string): QueuesQuery<string | null> {
   const key = keyOfQueue(queue);
   return (queues, timeMs) => {
     const job = queues.get(key)?.jobs.get(id);
@@ -58,7 +58,7 @@ export function jobWithId(queue: string, id: string): QueuesQuestion<string | nu
  * Asks for a page of jobs. Its position consists of the line, score and place of the last job before it. A score can be a
  * fraction, because BullMQ accepts such delays.
  */
-export function jobPage(name: string, states = STATES, after = '0_-Infinity_0', limit = 100): QueuesQuestion<string> {
+export function jobPage(name: string, states = STATES, after = '0_-Infinity_0', limit = 100): QueuesQuery<string> {
   const [first, score, place] = after.split('_').map(Number) as [number, number, number];
   const [key, lines] = [keyOfQueue(name), states.flatMap((state) => LINES[state])];
   return (queues, timeMs) => {

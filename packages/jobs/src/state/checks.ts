@@ -1,4 +1,4 @@
-// Checks the arguments of commands and questions, which any client can send. All checks come before any change.
+// Checks the arguments of commands and queries, which any client can send. All checks come before any change.
 import { anyObject, BadCommand, type Check, checkJson, MalformedJson, matching, rule, textOf } from 'paxmesh/feature';
 
 const SHORT_MAX = 1024;

@@ -156,7 +156,7 @@ export class Queues implements QueueListener {
   }
 
   /**
-   * Returns an empty queue that is not part of the state, for questions and commands about a queue that does not exist.
+   * Returns an empty queue that is not part of the state, for queries and commands about a queue that does not exist.
    */
   empty(key: string): Queue {
     const tables: Tables = new Tables(() => undefined);

@@ -12,10 +12,10 @@ import type { ReplayContext } from '../../../state/replay-context.js';
 import { METADATA, type StandIns } from '../../../state/snapshot/group-snapshot.js';
 import {
   type AgreedVersion,
-  atOnce,
   canSnapshot,
   commandFor,
   digestIn,
+  notPromise,
   type StateMachine,
 } from '../../../state/state-machine.js';
 import type { Clock } from '../../ports.js';
@@ -145,7 +145,7 @@ export class Shadows {
       const expected = this.#group.replicated.metadata.refusals.find(instance, index);
       try {
         const outcome = outcomeOf(
-          atOnce(machine.apply(commandFor(command), { instance, index, timeMs, wallMs, version })),
+          notPromise(machine.apply(commandFor(command), { instance, index, timeMs, wallMs, version })),
         );
         if ((outcome.applied ? undefined : outcome.code) === expected) continue;
       } catch (error) {
@@ -200,7 +200,7 @@ class Slices {
 }
 
 function shadowOf(machine: StateMachine): StateMachine {
-  const shadow = atOnce(machine.shadow?.());
+  const shadow = notPromise(machine.shadow?.());
   if (shadow !== undefined && shadow !== machine && canSnapshot(shadow)) return shadow;
   throw new Error(`shadow() of ${machine.name} must return another machine with snapshot and restore`);
 }

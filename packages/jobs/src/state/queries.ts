@@ -1,4 +1,4 @@
-// Questions about queues: `[question, queueKey, …arguments]`. They never change anything.
+// Questions about queues: `[query, queueKey, …arguments]`. They never change anything.
 import {
   BadCommand,
   type Check,
@@ -307,21 +307,21 @@ function rowsOf(log: Log | null, shown: number, oldest: number, newest: number):
   return rows.reverse();
 }
 
-/** Answers a question from BullMQ's adapter. Throws BadCommand. */
-export function answer(queues: Queues, question: string, timeMs: Millis): unknown {
-  const given: unknown = parsed(question);
-  if (!Array.isArray(given)) throw new BadCommand('a question is [name, queue, …]');
+/** Answers a query from BullMQ's adapter. Throws BadCommand. */
+export function answer(queues: Queues, query: string, timeMs: Millis): unknown {
+  const given: unknown = parsed(query);
+  if (!Array.isArray(given)) throw new BadCommand('a query is [name, queue, …]');
   const [name, queue, ...others] = given as unknown[];
-  if (typeof name !== 'string' || !Object.hasOwn(QUESTIONS, name)) throw new BadCommand('unknown question');
+  if (typeof name !== 'string' || !Object.hasOwn(QUESTIONS, name)) throw new BadCommand('unknown query');
   const asked = queueKey(queue, 'queue');
   const read = QUESTIONS[name] as (...given: readonly unknown[]) => Answer;
   return read(...others)(queues, queues.get(asked) ?? queues.empty(asked), timeMs);
 }
 
-function parsed(question: string): unknown {
+function parsed(query: string): unknown {
   try {
-    return parseJson(question);
+    return parseJson(query);
   } catch {
-    throw new BadCommand('a question is JSON text');
+    throw new BadCommand('a query is JSON text');
   }
 }
