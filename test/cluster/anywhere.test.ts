@@ -171,7 +171,7 @@ test('the carrier gets the route that was checked, however the address is writte
   }
   await ask(201, 'PUT /%67roups/acme/kv/a%2F%2E%2E%2F%3F+%25', {});
   await ask(200, `GET /groups/acme/kv?key=${encodeURIComponent('a/../?+%')}`);
-  await ask(404, 'GET /groups/acme/kv?k%65y=none');
+  for (const group of ['main', 'acme']) await ask(404, `GET /groups/${group}/kv?k%65y=none`);
   assert.match((await ask(400, 'GET /groups/acme/kv/a?key=b')).detail, /given twice/);
   assert.match((await ask(400, 'GET /groups/acme/kv?key=')).detail, /is empty/);
 });

@@ -1,4 +1,5 @@
 // `main` is on a, b and c. Groups on d, e and f keep working without it, so each side has to tell the other what it has decided.
+// only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
@@ -214,6 +215,13 @@ scene('the founders of a group on all servers do not found it again after its re
   await servers.ask(201, 'c PUT /groups/acme/kv/plan', { plan: 'before' });
   await servers.kill('c');
   await servers.recover('c', 'acme');
+  servers.cluster.node('c').start();
+  const isEmpty = async () => ((await (await servers.send('a GET /groups/acme')).json()) as GroupStatus).applied === -1;
+  while (!(await isEmpty())) await pause(1);
+  // Before the others have its checkpoint.
+  await servers.kill('c');
+  await pause(10_000);
+  assert.equal((await servers.send('a PUT /groups/acme/kv/plan', { plan: 'founded again' })).ok, false);
   await servers.start('c');
   await eventually('it has three voters', async () => (await servers.members('acme', 'voter')) === 'abc');
   await pause(10_000);
@@ -241,7 +249,8 @@ scene('a stream that was passed on ends on the carrier when its page is closed',
   await once(page, 'message');
   assert.equal(await followers(), 1);
   page.close();
-  await eventually('no follower is left', async () => (await followers()) === 0);
+  await pause(1000);
+  assert.equal(await followers(), 0);
 });
 
 scene('a feed that is passed on is told why it ends', 'de', async (servers) => {
