@@ -87,7 +87,7 @@ const CORRECT: Record<string, Members> = {
   'throws before it changes anything': adding((item) => (item === 'rum' ? fail() : item)),
   'reads the clock without an effect': adding((item) => (Date.now() + Math.random() > 0 ? item : null)),
   'answers with the time': { query: () => Date.now() },
-  'refuses unknown questions': { query: fail },
+  'refuses unknown queries': { query: fail },
   'decides in beforePropose': { beforePropose: () => jsonDraft([randomUUID(), Date.now()]) },
   'changes and keeps its input': {
     ...BARE,

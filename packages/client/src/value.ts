@@ -26,7 +26,7 @@ const DEPTH_MAX = 500;
 
 /**
  * Throws invalid-request with the name of the type for a value that JSON would change. For example, it writes a Map as
- * {} and NaN as null. Undefined members of an object count as absent.
+ * {} and NaN as null. Undefined properties of an object count as absent.
  */
 export function checkJson(value: unknown, depth = 0): void {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null || Number.isFinite(value)) return;
@@ -40,7 +40,7 @@ export function checkJson(value: unknown, depth = 0): void {
   }
   const type = Object.prototype.toString.call(value).slice(8, -1);
   if (type !== 'Object') throw notJson(`a value of type ${type}`);
-  for (const member of Object.values(value)) if (member !== undefined) checkJson(member, depth + 1);
+  for (const property of Object.values(value)) if (property !== undefined) checkJson(property, depth + 1);
 }
 
 function notJson(what: string): PaxmeshError {
