@@ -15,7 +15,7 @@ test('the typed machines of docs/state-machines.md compile and run', async (cont
   const project = await mkdtemp(join(ROOT, 'dist/machines-'));
   context.after(() => rm(project, { recursive: true }));
   const page = await readFile(join(ROOT, 'docs/state-machines.md'), 'utf8');
-  const programs = [...page.matchAll(/^```ts\n([^]*?)^```$/gm)].map(([, program = '']) => program);
+  const programs = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, program = '']) => program);
   for (const [index, program] of programs.entries()) await writeFile(join(project, `${index}.ts`), program);
   const compilerOptions = {
     strict: true,
