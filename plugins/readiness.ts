@@ -5,7 +5,6 @@ import { clearInterval, setInterval } from 'node:timers';
 import fp from 'fastify-plugin';
 import { GONE_MS } from '../src/engine/limits.js';
 import type { ReadyCheck } from '../src/engine/views.js';
-import { MAIN } from '../src/state/system/groups.js';
 import { Incidents } from './incidents.js';
 
 declare module 'fastify' {
@@ -54,5 +53,5 @@ export default fp(
 function exceptStoppedGroups(checks: readonly ReadyCheck[]): readonly ReadyCheck[] {
   const groupOf = ({ name }: ReadyCheck) => name.split('/', 1)[0];
   const stopped = new Set(checks.filter(({ code }) => code === 'no-quorum').map(groupOf));
-  return checks.filter((check) => groupOf(check) === MAIN || !stopped.has(groupOf(check)));
+  return checks.filter((check) => groupOf(check) === 'main' || !stopped.has(groupOf(check)));
 }
