@@ -8,7 +8,7 @@ import { Cluster, LEASE_MS } from '../sim/cluster.js';
 const ORDERS: readonly (readonly [string, (face: GroupApi, master: NodeId) => Promise<unknown>])[] = [
   ['removed', (face, master) => face.members.remove(master)],
   ['made an observer', (face, master) => face.members.update(master, { role: 'observer' })],
-  ['made a learner', (face, master) => face.members.update(master, { role: 'learner' })],
+  ['made a standby', (face, master) => face.members.update(master, { role: 'standby' })],
 ];
 
 /** Nodes other than the successor do not try to acquire a released lease for this time. */
