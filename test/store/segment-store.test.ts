@@ -128,6 +128,28 @@ describe('segments: space', () => {
     await store.close();
   });
 
+  test('a warning says so while old records cannot be read for copying', async (t) => {
+    const disk = new MemoryDisk();
+    const store = new SegmentStore(disk, { segmentBytes });
+    await store.open();
+    const open = disk.open.bind(disk);
+    const failing = t.mock.method(disk, 'open', async (path: string, mode: OpenMode) => {
+      if (mode === 'read') throw new Error('EIO');
+      return open(path, mode);
+    });
+    for (let instance = 0; instance < 300; instance++) {
+      await store.commit(one('small', record(instance, 'kept')));
+      await store.commit(one('busy', record(instance, value)));
+    }
+    await store.trim('busy', 299);
+    assert.equal(store.warnings.at(-1), 'unused space cannot be freed: EIO');
+    failing.mock.restore();
+    await store.trim('busy', 299);
+    assert.deepEqual(store.warnings, disk.traits.warnings);
+    await spaceGivenBack(disk.files);
+    await store.close();
+  });
+
   test('many restarts do not fill the disk', async () => {
     const { files } = new MemoryDisk();
     for (let round = 0; round <= 20; round++) {
