@@ -45,14 +45,14 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'votes-of-this-ballot': skip },
     'chosen-by-majority',
     'idle-then-restart-all',
-    21,
+    31,
   ),
   mutant(
     'replies of earlier instances are counted',
     { 'replies-to-open-instance': ['===', '<='] },
     'chosen-by-majority',
     'five-nodes',
-    4,
+    2,
   ),
   mutant(
     'learning a value lowers the promise',
@@ -89,14 +89,14 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     },
     'agreement',
     'lease-and-drift',
-    7,
+    731,
   ),
   mutant(
     'the last reported vote wins',
     { 'highest-vote-wins': after('if (message.vote !== null) phase.highestVote = message.vote;') },
     'agreement',
     'five-nodes',
-    26,
+    183,
   ),
   mutant(
     'a ballot is used again after a restart',
@@ -105,7 +105,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     },
     'ballot-owner',
     'failing-store',
-    2,
+    9,
   ),
   mutant(
     'a ballot is sent again with another value',
@@ -126,7 +126,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     },
     'stability',
     'crash-inside-save',
-    23,
+    172,
   ),
   mutant(
     'the checksum does not advance when a vote is closed',
@@ -164,7 +164,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     'wiped-node',
     2,
   ),
-  mutant('an empty store votes in a bootstrap', { 'bootstrap-needs-consent': skip }, 'agreement', 'wiped-node', 271),
+  mutant('an empty store votes in a bootstrap', { 'bootstrap-needs-consent': skip }, 'agreement', 'wiped-node', 1026),
   mutant(
     'half of the voters are a majority',
     { majority: instead('return Math.ceil(votersOf(membership).length / 2);') },
@@ -187,7 +187,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'one-rejection-is-enough': skip },
     'progress',
     'scarred',
-    423,
+    512,
   ),
   // A node distrusts a peer that says it lags and never teaches it. The peer may be honest, and its answers lost.
   mutant(
@@ -195,7 +195,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     { 'ignored-peers-are-asked': instead('return null;'), 'learning-restores-trust': skip },
     'progress',
     'muted-learner',
-    24,
+    78,
   ),
   mutant(
     'nobody finishes a vote that its proposer left open',

@@ -22,7 +22,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'move-keeps-candidacy': [/\?\? \w+\(member\)/, '?? member.role'] },
     'one-membership',
     'members-at-random',
-    1,
+    21,
   ),
   mutant(
     'a replacement gains and takes a vote in one step',
@@ -50,7 +50,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'promote-when-caught-up': [' && hasCaughtUp', ''] },
     'promoted-has-caught-up',
     'slow-newcomers',
-    2,
+    15,
   ),
   mutant(
     'members are never promoted',
@@ -64,14 +64,14 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'replaced-member-leaves': instead('return [];') },
     'progress',
     'members-at-random',
-    11,
+    24,
   ),
   mutant(
     'a standby gets a vote before it has caught up',
     { 'standbys-catch-up': [' && hasCaughtUp', ''] },
     'promoted-has-caught-up',
     'standbys',
-    3,
+    14,
   ),
   mutant(
     'a standby takes the vote of another node in one step',
@@ -85,7 +85,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'silent-voters-are-away': instead('return true;') },
     'progress',
     'broken-disks',
-    4,
+    9,
   ),
   mutant(
     'a node stops before a majority knows its successor',
@@ -99,7 +99,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'quorum-survives-change': [/=.*/, '= null;'] },
     'progress',
     'wiped-and-readmitted',
-    2,
+    138,
   ),
   mutant(
     'a store takes writes of an older process',
@@ -109,7 +109,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     2,
   ),
   // Its store had failed for another reason. By opening it again it fenced the newer process.
-  mutant('an older process opens its store again', { 'reopen-needs-the-owner': skip }, 'fenced', 'doubled-process', 1),
+  mutant('an older process opens its store again', { 'reopen-needs-the-owner': skip }, 'fenced', 'doubled-process', 46),
   mutant(
     'a fenced process treats its store as a failing one',
     { 'fenced-is-final': [/=.*/, '= false;'] },
