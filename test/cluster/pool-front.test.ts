@@ -27,7 +27,7 @@ test('a process without a node keeps to tokens and their limits, and has metrics
     (await fetch(`${url}/v1/groups/main`, { method, headers: { authorization: `Bearer ${token}` } })).status;
   assert.deepEqual([await statusOf('GET', 'wrong'), await statusOf('DELETE', 'secret')], [401, 403]);
   await eventually('the quota is used up', async () => (await statusOf('GET', 'secret')) === 429);
-  const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/streams`);
+  const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/socket`);
   const [, refusal] = await once(socket, 'unexpected-response');
   assert.equal(JSON.parse(await text(refusal)).code, 'unauthenticated');
 
