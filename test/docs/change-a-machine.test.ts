@@ -1,7 +1,7 @@
 // Deploys the machine of docs/change-a-machine.md to real servers, and runs the commands of that page at each step.
 // only in test:all
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -20,6 +20,8 @@ test('a machine is changed, rolled back and changed for good, as the page shows'
   const shell = new Shell({ cwd: cluster.directory, env: cleanEnvironment() });
   context.after(() => shell.close());
   context.after(() => cluster.close());
+  mkdirSync(join(cluster.directory, 'node_modules'));
+  symlinkSync(new URL('.', import.meta.resolve('#package.json')), join(cluster.directory, 'node_modules/paxmesh'));
   const [old = '', changed = ''] = [pageOf('state-machines'), page].map((markdown, place) => {
     const file = join(cluster.directory, `seats-${place + 1}.mjs`);
     writeFileSync(file, blockOf(markdown, 'js'));
