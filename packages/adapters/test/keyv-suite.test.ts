@@ -11,12 +11,15 @@ import { scratchDirectory } from '../../../test/scratch.js';
 
 const run = promisify(execFile);
 
+/** The adapter imports the bundle, so it wouldn't find a node of the modules that the test runner resolves. */
+const TEST_BUNDLE = new URL('../lib/test.js', import.meta.resolve('paxmesh/test'));
+
 const PROGRAM = `
 import suite, { keyvIteratorTests } from '@keyv/test-suite';
 import * as vitest from 'vitest';
 import { Keyv } from '${import.meta.resolve('keyv')}';
 import { KeyvPaxmesh } from '${import.meta.resolve('@paxmesh/adapters/keyv')}';
-import { createTestNode } from '${import.meta.resolve('paxmesh/test')}';
+import { createTestNode } from '${TEST_BUNDLE}';
 
 const node = await createTestNode();
 vitest.afterAll(() => node.close());
