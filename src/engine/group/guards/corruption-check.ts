@@ -21,7 +21,7 @@ export const STOPPED_VARIABLE = 'stopped';
 interface Stopped {
   /** The last applied instance. */
   readonly version: InstanceId;
-  /** Of the log up to there, because a recovered group can have other values in the same instances. */
+  /** Covers the log up to that instance, because a recovered group can have different values under the same ids. */
   readonly checksum: number;
   readonly digests: readonly MachineDigest[];
 }
