@@ -41,7 +41,7 @@ test('a process that only one node has lost is not taken for dead', async (t) =>
   cluster.refuse(worker, [master]);
   for (let checks = 0; checks < 100; checks++) {
     await cluster.run(ALONE_CHECK_MS);
-    assert.ok(!cluster.node(worker).mustGiveUp());
+    assert.ok(!cluster.node(worker).giveUpIfCutOff());
   }
   assert.ok(!hasEnded());
 });
@@ -55,7 +55,7 @@ test('a process gives up its jobs before it is taken for dead, and continues und
   cluster.refuse(worker, cluster.ids);
   let hasGivenUp = false;
   while (!hasEnded()) {
-    hasGivenUp ||= cluster.node(worker).mustGiveUp();
+    hasGivenUp ||= cluster.node(worker).giveUpIfCutOff();
     await cluster.run(ALONE_CHECK_MS);
   }
   assert.ok(hasGivenUp);

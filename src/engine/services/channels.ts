@@ -34,6 +34,16 @@ interface Group {
   readonly machines: { barrier(): Promise<unknown> };
 }
 
+interface Uses {
+  readonly self: NodeId;
+  readonly transport: Transport;
+  readonly clock: Clock;
+  /** Returns the connected nodes. */
+  readonly peers: () => Iterable<NodeId>;
+  readonly groups: ReadonlyMap<GroupId, Group>;
+  readonly hostOf: HostOf;
+}
+
 /** Messages of a peer that had applied more than this node. */
 interface Late {
   readonly waiting: Publish[];
@@ -58,14 +68,7 @@ export class Channels {
   #losses = 0;
   #isSending = false;
 
-  constructor(
-    self: NodeId,
-    transport: Transport,
-    clock: Clock,
-    peers: () => Iterable<NodeId>,
-    groups: ReadonlyMap<GroupId, Group>,
-    hostOf: HostOf = () => undefined,
-  ) {
+  constructor({ self, transport, clock, peers, groups, hostOf }: Uses) {
     this.#self = self;
     this.#transport = transport;
     this.#clock = clock;

@@ -1,0 +1,133 @@
+// The parts of a node that deal with many groups on many servers. This file creates them, and passes events to them.
+import type { GroupId, Millis, NodeId } from '../../core/ids.js';
+import { MAIN } from '../../state/system/groups.js';
+import type { WithTasks } from '../group/create-components.js';
+import type { Group } from '../group/group.js';
+import type { LogStore } from '../log-store.js';
+import type { EventLoop } from '../loop/event-loop.js';
+import type { MemoryBudget } from '../loop/memory-budget.js';
+import type { Clock, Trace } from '../ports.js';
+import type { Calls } from '../services/calls.js';
+import type { ClusterStatus } from '../services/cluster-status.js';
+import type { ReadyCheck } from '../views.js';
+import { type BackupOptions, type BackupUses, backUp, serveBackups } from './backup.js';
+import { Carriers } from './carriers.js';
+import { GroupReconciler, type RunningGroups } from './group-reconciler.js';
+import { Groups } from './groups.js';
+import { placeGroups, serversOf } from './place-groups.js';
+import { Places } from './places.js';
+import { Readers } from './readers.js';
+import { Removals } from './removals.js';
+import { StoredGroups } from './stored-groups.js';
+
+/** The options through which a group uses the fleet. */
+export type FleetOptions = Pick<WithTasks, 'placement' | 'moreTasks' | 'followers' | 'groupsChanged'>;
+
+interface Uses {
+  readonly settings: {
+    readonly node: NodeId;
+    readonly host?: NodeId | undefined;
+    readonly groups: readonly string[];
+    readonly leaseMs: Millis;
+    readonly timeoutMs: Millis;
+  };
+  readonly version: string;
+  /** Users' machines that other groups cannot have. */
+  readonly onlyInMain: readonly string[];
+  readonly store: LogStore;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly loop: EventLoop;
+  readonly memory: MemoryBudget;
+  readonly calls: Calls;
+  readonly cluster: ClusterStatus;
+  readonly running: RunningGroups;
+  main(): Group;
+  /** Returns the group if this node answers for it. */
+  group(name: string): Group | undefined;
+  isClosed(): boolean;
+}
+
+export class Fleet {
+  readonly places: Places;
+  readonly removals: Removals;
+  readonly readers: Readers;
+  readonly reconciler: GroupReconciler;
+  readonly carriers: Carriers;
+  readonly groups: Groups;
+  readonly #node: Uses;
+  readonly #backups: BackupUses;
+
+  constructor(node: Uses) {
+    const { settings, version, store, loop, clock, calls, running, main, group } = node;
+    const { node: id, host, leaseMs, timeoutMs } = settings;
+    const own = { self: id, host, clock, calls, timeoutMs, main };
+    // A guest has the groups of its host.
+    const ofServer = { ...node, self: host ?? id, timeoutMs, groups: running.byId };
+    this.#node = node;
+    this.removals = new Removals(own);
+    this.readers = new Readers(own);
+    this.places = new Places(ofServer);
+    this.reconciler = new GroupReconciler({ ...ofServer, stored: new StoredGroups(store, loop) });
+    this.carriers = new Carriers({
+      ...ofServer,
+      leaseMs,
+      budget: loop.budget,
+      missing: (name) => this.groups.missing(name),
+      isCaughtUp: () => this.reconciler.isCaughtUp,
+    });
+    const { places, removals, reconciler, carriers } = this;
+    this.groups = new Groups({ ...ofServer, places, removals, reconciler, carriers });
+    const protocol = () => main().components.replicated.protocol;
+    this.#backups = { node: id, version, protocol, clock, calls, carriers, group };
+    serveBackups(this.#backups);
+  }
+
+  optionsFor(id: GroupId): FleetOptions {
+    const groupsChanged = () => {
+      this.reconciler.listChanged();
+      this.readers.changed();
+    };
+    if (id !== MAIN) return { placement: this.places.placement(id), followers: () => [], groupsChanged };
+    return {
+      placement: null,
+      moreTasks: (parts, master) => [placeGroups(parts, master, () => serversOf(parts)), this.removals.task()],
+      followers: (member) => this.places.canDoWithout(member),
+      groupsChanged,
+    };
+  }
+
+  /** `isNew`: the store had no cluster at the start. */
+  start(isNew: boolean): void {
+    void this.reconciler.start(() => {
+      this.#warnOfUnknownGroups();
+      if (this.#node.settings.host === undefined) void this.places.standBy(isNew);
+    });
+    this.readers.changed();
+  }
+
+  /** Returns a check that fails while this node lacks groups that it should have. */
+  ready(): readonly ReadyCheck[] {
+    const { check } = this.reconciler;
+    return check === null ? this.places.ready() : [check];
+  }
+
+  backup(options?: BackupOptions): Promise<AsyncIterable<Uint8Array>> {
+    return backUp(this.#backups, options);
+  }
+
+  close(): void {
+    this.reconciler.close();
+    this.places.close();
+    this.readers.close();
+  }
+
+  /** The settings name groups only for a new cluster, so a difference is worth a warning. */
+  #warnOfUnknownGroups(): void {
+    const { settings, trace, main } = this.#node;
+    const unknown = settings.groups.filter((name) => !main().components.replicated.groups.has(name));
+    if (unknown.length === 0) return;
+    const detail = `PAXMESH_GROUPS names groups that this cluster does not have: ${unknown.join(', ')}; remove them from the settings, or add them with: paxmesh groups add NAME`;
+    trace({ name: 'groups-differ', level: 'warn', facts: { detail } });
+  }
+}

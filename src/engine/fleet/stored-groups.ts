@@ -1,0 +1,97 @@
+// What the store of this node has of groups that don't run on it: copies that have moved away, and groups that were removed.
+import type { GroupId, InstanceId, NodeId } from '../../core/ids.js';
+import type { Membership } from '../../core/membership.js';
+import { type AddedGroup, MAIN } from '../../state/system/groups.js';
+import { CHECKPOINT_VARIABLE, NO_CHECKPOINT } from '../group/checkpoints/checkpoint.js';
+import { DELETED, type LogStore, replacedIn } from '../log-store.js';
+import type { EventLoop } from '../loop/event-loop.js';
+
+/** Higher than any instance, so trimming to it empties the log. */
+const BEYOND_ALL = 2 ** 48;
+/** Marks a group that has left this node without being deleted, so that it isn't read at each start. */
+const KEPT = 'kept';
+/** The value of a variable that only marks a group. */
+const MARK = JSON.stringify({ version: -1 });
+
+export class StoredGroups {
+  readonly #store: LogStore;
+  readonly #loop: Pick<EventLoop, 'writeDurably'>;
+
+  constructor(store: LogStore, loop: Pick<EventLoop, 'writeDurably'>) {
+    this.#store = store;
+    this.#loop = loop;
+  }
+
+  /** Returns the ids of all groups in the store, except `main`. */
+  async ids(): Promise<readonly GroupId[]> {
+    return (await this.#store.groups()).filter((id) => id !== MAIN);
+  }
+
+  /** Returns the group that this one continues after `recover --group`, and the instance at which it does, or null. */
+  async predecessorOf(successor: GroupId): Promise<{ readonly id: GroupId; readonly at: InstanceId } | null> {
+    const replaced = replacedIn(await this.#store.variables(successor));
+    return replaced === undefined || replaced.id === null ? null : { id: replaced.id, at: replaced.version };
+  }
+
+  /** Whether the store has a copy of the group that might still count as the member `self`. */
+  async hasMember(id: GroupId, self: NodeId): Promise<boolean> {
+    const variables = await this.#store.variables(id);
+    if (variables.size === 0 || variables.get(CHECKPOINT_VARIABLE) === NO_CHECKPOINT) return false;
+    const { members }: Partial<Membership> = JSON.parse(variables.get('membership') ?? '{}');
+    return !variables.has(KEPT) || members === undefined || members.some((member) => member.id === self);
+  }
+
+  /** Must be called before a group is opened, because the founders of a recovered one would vote on its first instance again. */
+  async prepare({ id, recoveredAt }: AddedGroup): Promise<void> {
+    if (recoveredAt === undefined || (await this.#store.variables(id)).size > 0) return;
+    await this.#store.load(id);
+    await this.#requireCheckpoint(id, recoveredAt + 1);
+  }
+
+  /** Keeps the log of a group that has moved, because no checkpoint could replace it if the group returns. */
+  async keepCopy(id: GroupId): Promise<void> {
+    await this.#endOfLog(id);
+    await this.#loop.writeDurably(id, { type: 'variable', name: KEPT, json: MARK });
+  }
+
+  /**
+   * Deletes the log and the state of a group that has moved. It may return, and this node must then not vote again where it has voted
+   * before. So the store keeps the promise, and where the log ended.
+   */
+  async deleteCopy(id: GroupId): Promise<void> {
+    const end = await this.#endOfLog(id);
+    if (end === 0) return;
+    await this.#requireCheckpoint(id, end);
+    await this.#freeSpace(id, end);
+  }
+
+  /** Deletes a group that was removed from the cluster. */
+  async deleteGroup(id: GroupId): Promise<void> {
+    const variables = await this.#store.variables(id);
+    if (variables.size === 0 || variables.has(DELETED)) return;
+    await this.#freeSpace(id, BEYOND_ALL);
+    await this.#loop.writeDurably(id, { type: 'variable', name: DELETED, json: MARK });
+  }
+
+  /** Waits for the last writes of the group, and returns the first instance after its log. */
+  async #endOfLog(id: GroupId): Promise<InstanceId> {
+    // This write changes nothing, but is flushed after all earlier ones.
+    await this.#loop.writeDurably(id, { type: 'begin', instance: 0 });
+    const { last, firstKept } = await this.#store.load(id, BEYOND_ALL);
+    return last === null ? firstKept : last.instance + 1;
+  }
+
+  /** Keeps this node out of the group until it has a checkpoint with all instances before `end`. */
+  async #requireCheckpoint(id: GroupId, end: InstanceId): Promise<void> {
+    // Both are in the same flush.
+    await Promise.all([
+      this.#loop.writeDurably(id, { type: 'variable', name: CHECKPOINT_VARIABLE, json: NO_CHECKPOINT }),
+      this.#loop.writeDurably(id, { type: 'begin', instance: end }),
+    ]);
+  }
+
+  async #freeSpace(id: GroupId, before: InstanceId): Promise<void> {
+    for (const checkpoint of await this.#store.checkpoints(id)) await this.#store.dropCheckpoint(id, checkpoint);
+    await this.#store.trim(id, before);
+  }
+}

@@ -1,0 +1,176 @@
+// The groups that run on this node, and what they share. GroupReconciler decides which ones those are.
+import type { GroupId } from '../../core/ids.js';
+import type { Member, Membership } from '../../core/membership.js';
+import { allMachines } from '../../state/all-machines.js';
+import { messageOf } from '../../state/format/message-of.js';
+import type { StateMachine } from '../../state/state-machine.js';
+import { type AddedGroup, MAIN } from '../../state/system/groups.js';
+import { MachinesFailed } from '../errors.js';
+import type { FleetOptions } from '../fleet/fleet.js';
+import type { RunningGroups } from '../fleet/group-reconciler.js';
+import { Group } from '../group/group.js';
+import type { GroupOptions, GroupSettings } from '../group/group-options.js';
+import { MasterCounts } from '../group/lease/master-counts.js';
+import { StoreCapacity } from '../group/log/store-capacity.js';
+import { SEARCH_MS } from '../limits.js';
+import { FIRST_MEMBERS } from '../log-store.js';
+import type { EventLoop } from '../loop/event-loop.js';
+import type { MemoryBudget } from '../loop/memory-budget.js';
+import type { Links } from './links.js';
+import type { NodePorts, NodeSettings } from './node-parts.js';
+
+/** The options through which a group uses the other parts of its node. */
+export type NodeCallbacks = FleetOptions & Pick<GroupOptions, 'membersChanged' | 'reload' | 'fatal'>;
+
+type NewGroup = Pick<GroupOptions, 'id' | 'name' | 'configured' | 'machines'>;
+
+interface Uses {
+  readonly settings: NodeSettings;
+  readonly ports: NodePorts;
+  readonly loop: EventLoop;
+  readonly memory: MemoryBudget;
+  links(): Links;
+  callbacksFor(id: GroupId): NodeCallbacks;
+}
+
+export class LocalGroups implements RunningGroups {
+  readonly #node: Uses;
+  readonly #byId = new Map<GroupId, Group>();
+  readonly #byName = new Map<string, Group>();
+  readonly #formerGids = new Set<string | null>();
+  /** Groups that are being read for the first time. They must not be read twice if the store is reopened in between. */
+  readonly #opening = new Set<Group>();
+  /** For groups that have left this node, the first number that their commands have not used. They may come back. */
+  readonly #unusedNumbers = new Map<GroupId, number>();
+  readonly #masterCounts = new MasterCounts();
+  readonly #capacity: StoreCapacity;
+  readonly #origin: string;
+  /** See Group. */
+  #generation = 0;
+
+  constructor(node: Uses) {
+    const { store, opening, clock } = node.ports;
+    const random = Math.floor(clock.random() * 2 ** 32).toString(36);
+    this.#node = node;
+    this.#capacity = new StoreCapacity(store, clock);
+    this.#origin = `${node.settings.node}~${opening.epoch.toString(36)}.${random}`;
+  }
+
+  get byId(): ReadonlyMap<GroupId, Group> {
+    return this.#byId;
+  }
+
+  get byName(): ReadonlyMap<string, Group> {
+    return this.#byName;
+  }
+
+  /** The gids of the groups that have left this node since its start. */
+  get formerGids(): ReadonlySet<string | null> {
+    return this.#formerGids;
+  }
+
+  /** Must be called once, before any other group is opened. */
+  createMain(): Group {
+    const { settings, ports } = this.#node;
+    const members = settings.members.map(({ id, url }): Member => ({ id, url, role: 'voter', store: null }));
+    const configured: Membership = { gid: null, version: -1, members };
+    return this.#create({ id: MAIN, name: MAIN, configured, machines: ports.machines(MAIN) });
+  }
+
+  async open({ id, name, gid, members, former }: AddedGroup): Promise<void> {
+    const configured: Membership = { gid, version: -1, members };
+    const group = this.#create({ id, name, configured, machines: this.#machinesFor(name) });
+    if (former > 0) group.components.replicated.reuseName(gid, former);
+    group.components.ids.continueFrom(this.#unusedNumbers.get(id) ?? 0);
+    this.#opening.add(group);
+    try {
+      await group.load();
+      // The group may have been removed during the wait.
+      if (this.#byId.get(id) !== group) return group.close();
+      group.components.loop.writeVariable(FIRST_MEMBERS, configured);
+    } catch (error) {
+      this.end(group);
+      throw error;
+    } finally {
+      this.#opening.delete(group);
+    }
+    const links = this.#node.links();
+    for (const [peer, capabilities] of links.peers.values()) group.connected(peer, capabilities);
+    links.peersChanged();
+    this.#node.loop.wake(id);
+  }
+
+  /** Reads the groups from the store. Called at the start, and after the store has failed. */
+  async load(): Promise<void> {
+    for (const group of this.#byId.values()) if (!this.#opening.has(group)) await group.load();
+  }
+
+  end(group: Group): void {
+    this.#node.loop.remove(group);
+    this.#byId.delete(group.id);
+    this.#formerGids.add(group.gid);
+    const hasMoved = this.#byId.get(MAIN)?.components.replicated.groups.find(group.id) !== undefined;
+    if (hasMoved) this.#unusedNumbers.set(group.id, group.components.ids.unusedNumber);
+    if (this.#byName.get(group.name) === group) this.#byName.delete(group.name);
+    this.#masterCounts.changed(group.name, null);
+    group.remove(hasMoved);
+    this.#node.links().peersChanged();
+  }
+
+  /** Gives this process another name in all groups, including those that are opened later. */
+  renameProcess(): void {
+    this.#generation += 1;
+    for (const group of this.#byId.values()) group.generation = this.#generation;
+  }
+
+  #machinesFor(name: string): readonly StateMachine[] {
+    try {
+      return this.#node.ports.machines(name);
+    } catch (cause) {
+      throw new MachinesFailed(`this node cannot create the machines of group ${name}: ${messageOf(cause)}`, { cause });
+    }
+  }
+
+  #create({ id, name, configured, machines }: NewGroup): Group {
+    const { settings, ports, loop, memory, links, callbacksFor } = this.#node;
+    const { opening, store, transport, clock, trace, features } = ports;
+    const group = new Group({
+      id,
+      name,
+      self: settings.node,
+      origin: this.#origin,
+      epoch: opening.epoch,
+      storeId: opening.identity,
+      configured,
+      settings: groupSettingsOf(settings),
+      limits: settings.limits,
+      firstGroups: settings.groups,
+      machines: allMachines(features, machines, memory, () => clock.now()),
+      main: this.#byId.get(MAIN)?.components,
+      store,
+      transport,
+      clock,
+      loop,
+      trace,
+      memory,
+      masterCounts: this.#masterCounts,
+      capacity: this.#capacity,
+      guests: () => links().taught,
+      invite: (peer) => links().invite(peer),
+      ...callbacksFor(id),
+    });
+    group.generation = this.#generation;
+    this.#byId.set(id, group);
+    this.#byName.set(name, group);
+    loop.add(group);
+    return group;
+  }
+}
+
+function groupSettingsOf(settings: NodeSettings): GroupSettings {
+  const { leaseMs, timeoutMs, valueBytesMax, apiPath = '', protocols, goneMs, versionPauseMs, host } = settings;
+  const { joins = false, seeds = [] } = settings;
+  // The founders may be new servers with the names of former ones, whose cluster lives on without them.
+  const searchMs = joins && seeds.length > 0 ? SEARCH_MS : 0;
+  return { leaseMs, timeoutMs, valueBytesMax, protocols, apiPath, searchMs, goneMs, versionPauseMs, host };
+}
