@@ -1,87 +1,202 @@
-// Frees disk space. A segment is deleted once the log needs none of its records. If a few records keep many segments,
-// such as those of an idle group, they are copied to the current segment.
+// Frees disk space while commits continue. A segment is deleted once the log needs none of its records. If a few records keep
+// many segments, such as those of an idle group, they are copied to the current segment.
 import type { GroupId, InstanceId } from '../../core/ids.js';
 import type { Space } from '../../engine/log-store.js';
+import { messageOf } from '../../state/format/message-of.js';
+import type { Disk } from './disk.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import type { LogReader } from './log-reader.js';
-import type { Segment } from './segment.js';
+import { type LogWriter, SEGMENTS_KEPT } from './log-writer.js';
+import type { Quota } from './quota.js';
+import { positionsFile, type Segment } from './segment.js';
+import type { SegmentFiles } from './segment-files.js';
+import type { SegmentSizes } from './segment-sizes.js';
 
-/** The state of the newest segment continues the one before it, which stays in case that the newest one is damaged. */
-export const SEGMENTS_KEPT = 2;
 const COPY_BYTES = 1024 * 1024;
 /** Groups share segments, so what one has trimmed only becomes free when the records of the others are copied. */
 const WASTE_FACTOR = 2;
 const TIGHT_WASTE_FACTOR = 1.2;
 const TIGHT_SHARE = 1 / 4;
 const TIGHT_BYTES_MAX = 2 * 1024 ** 3;
+/** Under a quota, copies may use this share of the free space. Deletes and checkpoints need the rest. */
+const QUOTA_COPY_SHARE = 1 / 2;
 
-/** Returns the oldest segment whose records were all trimmed or written again later, or null. */
-export function unneeded(segments: readonly Segment[], state: GroupStates, reader: LogReader): Segment | null {
-  for (const segment of segments.slice(0, -SEGMENTS_KEPT)) {
-    if (keptIn(segment, state, reader).next().done === true) return segment;
-    // Without an index its end is checked against the segment that follows.
-    if (!segment.isIndexed) return null;
+/** The log of one opening of the store. */
+export interface OpenLog {
+  readonly state: GroupStates;
+  /** Ascending. The writer adds segments, and compaction removes them. */
+  readonly segments: Segment[];
+  readonly reader: LogReader;
+  readonly writer: LogWriter;
+  readonly files: SegmentFiles;
+  readonly sizes: SegmentSizes;
+}
+
+/** What compaction needs from its store. */
+export interface CompactedStore {
+  readonly disk: Disk;
+  readonly quota: Quota;
+  space(): Space;
+  refreshSpace(): Promise<void>;
+  /** Runs a write between two commits. If it fails, the store must be reopened. */
+  write(work: () => Promise<void>): Promise<void>;
+}
+
+export class Compaction {
+  readonly #log: OpenLog;
+  readonly #store: CompactedStore;
+  #running: Promise<void> | null = null;
+  #failure: string | null = null;
+  #wasTight = false;
+
+  constructor(log: OpenLog, store: CompactedStore) {
+    this.#log = log;
+    this.#store = store;
   }
-  return null;
-}
 
-/** Returns whether space is worth more than the time to copy records, and still suffices for the copies. */
-export function isTight({ total, free }: Space, segmentBytes: number): boolean {
-  return free < Math.min(total * TIGHT_SHARE, TIGHT_BYTES_MAX) && free > SEGMENTS_KEPT * segmentBytes;
-}
-
-/** Returns the oldest segment if closed segments use much more than their remaining records plus two segments, otherwise null. */
-export function wasteful(
-  segments: readonly Segment[],
-  state: GroupStates,
-  segmentBytes: number,
-  isSpaceTight: boolean,
-): Segment | null {
-  const closed = segments.slice(0, -1);
-  let [taken, kept] = [0, 0];
-  for (const segment of closed) {
-    taken += segment.size;
-    kept += keptBytes(segment, state);
+  /** Why the last pass failed, or null. */
+  get failure(): string | null {
+    return this.#failure;
   }
-  const factor = isSpaceTight ? TIGHT_WASTE_FACTOR : WASTE_FACTOR;
-  const isWasteful = segments.length > SEGMENTS_KEPT && taken > factor * kept + 2 * segmentBytes;
-  return isWasteful ? (closed[0] ?? null) : null;
-}
 
-/** Returns the size of the records in a segment that are not trimmed. */
-export function keptBytes({ positions }: Segment, state: GroupStates): number {
-  let bytes = 0;
-  for (const group of positions.groups) bytes += positions.bytesFrom(group, state.groups.get(group)?.first ?? 0);
-  return bytes;
-}
-
-/**
- * Yields the records that only this segment has, in portions. Leaves out damaged ones: the log then has a gap, which
- * is reported.
- */
-export async function* recordsToCopy(
-  segment: Segment,
-  state: GroupStates,
-  reader: LogReader,
-): AsyncGenerator<readonly CopiedRecord[]> {
-  let portion: CopiedRecord[] = [];
-  let bytes = 0;
-  for await (const record of reader.records(keptIn(segment, state, reader))) {
-    if (record === null) continue;
-    portion.push({ ...record.entry, content: record.content });
-    bytes += record.content.length;
-    if (bytes < COPY_BYTES) continue;
-    yield portion;
-    [portion, bytes] = [[], 0];
+  /** Starts a pass in the background, unless one is running. */
+  start(): void {
+    this.#running ??= this.#pass().then(
+      () => this.#ended(null),
+      (error: unknown) => this.#ended(messageOf(error)),
+    );
   }
-  yield portion;
-}
 
-function* keptIn(segment: Segment, state: GroupStates, reader: LogReader): Generator<readonly [GroupId, InstanceId]> {
-  for (const group of segment.positions.groups) {
-    const first = state.groups.get(group)?.first ?? 0;
-    for (const instance of segment.positions.from(group, first)) {
-      if (reader.segmentOf(group, instance) === segment) yield [group, instance];
+  /** Called after each commit, because the unused ends of large segments may be all the space there is. */
+  startIfShortOfSpace(): void {
+    const isTight = this.#isTight();
+    if (this.#store.quota.isReached || (isTight && !this.#wasTight)) this.start();
+    this.#wasTight = isTight;
+  }
+
+  /** Resolves after a pass that began after this call, because a running one may have missed what was just trimmed. */
+  async run(): Promise<void> {
+    await this.#running;
+    this.start();
+    await this.#running;
+  }
+
+  /** Resolves when the running pass has ended. */
+  async settle(): Promise<void> {
+    await this.#running;
+  }
+
+  #ended(failure: string | null): void {
+    this.#failure = failure;
+    this.#running = null;
+  }
+
+  async #pass(): Promise<void> {
+    const { segments, writer } = this.#log;
+    // Later segments hold the copies of this pass. Large records may need as many segments as before, so it would never end.
+    const lastNumber = segments.at(-1)?.number ?? 0;
+    for (;;) {
+      await writer.saved;
+      const unneeded = this.#findUnneeded();
+      if (unneeded !== null) {
+        await this.#remove(unneeded);
+        continue;
+      }
+      const [oldest] = segments;
+      if (oldest === undefined || oldest.number > lastNumber || !this.#isWasteful()) return;
+      if (!(await this.#hasRoomFor(this.#keptBytes(oldest)))) return;
+      await this.#copyRecordsOf(oldest);
+      await this.#remove(oldest);
     }
+  }
+
+  /** Returns the oldest segment whose records were all trimmed or written again later, or null. */
+  #findUnneeded(): Segment | null {
+    for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
+      if (this.#neededIn(segment).next().done === true) return segment;
+      // Without an index its end is checked against the segment that follows.
+      if (!segment.isIndexed) return null;
+    }
+    return null;
+  }
+
+  /** Returns whether closed segments use much more than their remaining records, plus the segments that always stay. */
+  #isWasteful(): boolean {
+    const { segments, sizes } = this.#log;
+    const closed = segments.slice(0, -1);
+    const usedBytes = closed.reduce((sum, { size }) => sum + size, 0);
+    const keptBytes = closed.reduce((sum, segment) => sum + this.#keptBytes(segment), 0);
+    const factor = this.#isTight() ? TIGHT_WASTE_FACTOR : WASTE_FACTOR;
+    return segments.length > SEGMENTS_KEPT && usedBytes > factor * keptBytes + SEGMENTS_KEPT * sizes.segmentBytes;
+  }
+
+  /** Returns whether space is worth more than the time to copy records, and still suffices for the copies. */
+  #isTight(): boolean {
+    const { total, free } = this.#store.space();
+    return free < Math.min(total * TIGHT_SHARE, TIGHT_BYTES_MAX) && free > SEGMENTS_KEPT * this.#log.sizes.segmentBytes;
+  }
+
+  async #hasRoomFor(copiedBytes: number): Promise<boolean> {
+    const { quota } = this.#store;
+    // After the quota was lifted, nothing says how much is free.
+    if (!quota.isReached) return !quota.isSmall || copiedBytes <= this.#log.sizes.segmentBytes;
+    // The last known value may be from before the quota was reached.
+    const { free } = await quota.space();
+    return quota.isReached && copiedBytes <= QUOTA_COPY_SHARE * free;
+  }
+
+  /** Copies the records that only this segment has. Leaves out damaged ones: the log then has a gap, which is reported. */
+  async #copyRecordsOf(segment: Segment): Promise<void> {
+    let portion: CopiedRecord[] = [];
+    let bytes = 0;
+    for await (const record of this.#log.reader.records(this.#neededIn(segment))) {
+      if (record === null) continue;
+      portion.push({ ...record.entry, content: record.content });
+      bytes += record.content.length;
+      if (bytes < COPY_BYTES) continue;
+      await this.#copy(portion, segment);
+      portion = [];
+      bytes = 0;
+    }
+    await this.#copy(portion, segment);
+  }
+
+  #copy(records: readonly CopiedRecord[], source: Segment): Promise<void> {
+    const { reader, writer } = this.#log;
+    // They may have been trimmed or written again since they were read.
+    const isNeeded = ({ group, instance }: CopiedRecord) =>
+      instance >= this.#firstOf(group) && reader.segmentOf(group, instance) === source;
+    return this.#store.write(() => writer.copy(records.filter(isNeeded)));
+  }
+
+  #remove(segment: Segment): Promise<void> {
+    const { segments, reader, files } = this.#log;
+    return this.#store.write(async () => {
+      segments.splice(segments.indexOf(segment), 1);
+      await reader.files.close(segment);
+      // Without its index the segment would need the one that follows, which may be gone.
+      await files.recycle(segment.number);
+      if (segment.isIndexed) await this.#store.disk.remove(positionsFile(segment.number));
+      await this.#store.refreshSpace();
+    });
+  }
+
+  /** Estimates the size of the records in a segment that are not trimmed. */
+  #keptBytes({ positions }: Segment): number {
+    let bytes = 0;
+    for (const group of positions.groups) bytes += positions.bytesFrom(group, this.#firstOf(group));
+    return bytes;
+  }
+
+  *#neededIn(segment: Segment): Generator<readonly [GroupId, InstanceId]> {
+    for (const group of segment.positions.groups) {
+      for (const instance of segment.positions.from(group, this.#firstOf(group))) {
+        if (this.#log.reader.segmentOf(group, instance) === segment) yield [group, instance];
+      }
+    }
+  }
+
+  #firstOf(group: GroupId): InstanceId {
+    return this.#log.state.groups.get(group)?.first ?? 0;
   }
 }

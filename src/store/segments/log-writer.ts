@@ -3,21 +3,21 @@
 
 import type { StoreId } from '../../core/ids.js';
 import type { GroupWrites } from '../../engine/log-store.js';
-import { SEGMENTS_KEPT } from './compaction.js';
 import { type Disk, type DiskFile, withFile } from './disk.js';
 import { contentOf, type FrameHeader, FrameWriter, type Role } from './frame.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import { Positions } from './positions.js';
 import { note, recordsOf } from './recovery.js';
 import { encodeSegmentHeader, positionsFile, type Segment, seedOf, UNFINISHED } from './segment.js';
-import type { SegmentFiles, SegmentSizes } from './segment-files.js';
+import type { SegmentFiles } from './segment-files.js';
+import type { SegmentSizes } from './segment-sizes.js';
 
 export interface LogStart {
   readonly identity: StoreId;
   readonly secret: number;
   readonly epoch: number;
   readonly state: GroupStates;
-  /** The writer adds to it and removes from it. */
+  /** The writer adds to it. */
   readonly segments: Segment[];
   /** Above every number that was ever used. */
   readonly nextNumber: number;
@@ -25,6 +25,8 @@ export interface LogStart {
   readonly before: Pick<FrameHeader, 'flush' | 'sum'>;
 }
 
+/** The state of the newest segment continues the one before it, which stays in case the newest one is damaged. */
+export const SEGMENTS_KEPT = 2;
 /** A segment has this many times the size of the state that it begins with. Otherwise it would hold little else. */
 const STATES_PER_SEGMENT = 4;
 const LARGE_FACTOR = 4;

@@ -2,7 +2,8 @@
 // grow and a full disk hits the preparation only. Up to half a segment is ready: in the current file, then in the next one.
 import type { Disk, DiskFile } from './disk.js';
 import { segmentFile } from './segment.js';
-import type { SegmentFiles, SegmentSizes } from './segment-files.js';
+import type { SegmentFiles } from './segment-files.js';
+import type { SegmentSizes } from './segment-sizes.js';
 
 const PIECE_BYTES = 1024 * 1024;
 const BETWEEN_PIECES_MS = 5;

@@ -2,15 +2,6 @@
 import type { Disk, DiskFile } from './disk.js';
 import { segmentFile } from './segment.js';
 
-/** These change if the store reaches a quota. */
-export interface SegmentSizes {
-  readonly segmentBytes: number;
-  /** How much space is prepared ahead of the log. */
-  readonly aheadBytes: number;
-  /** Whether much larger files must give their space back soon. */
-  readonly isShrunk: boolean;
-}
-
 export interface SegmentFiles {
   /** The reason why the log cannot grow, or null. */
   readonly failure: Error | null;
