@@ -128,6 +128,20 @@ describe('segments: space', () => {
     await store.close();
   });
 
+  test('a trim frees disk space, although each commit also has a small record of another group', async () => {
+    const disk = new MemoryDisk();
+    const store = new SegmentStore(disk, { segmentBytes });
+    await store.open();
+    for (let instance = 0; instance < 300; instance++) {
+      await store.commit([...one('small', record(instance, 'kept')), ...one('busy', record(instance, value))]);
+    }
+    await store.trim('busy', 299);
+    const bytes = [...disk.files.values()].reduce((sum, { size }) => sum + size, 0);
+    assert.ok(bytes < 4 * segmentBytes, `the files have ${bytes} bytes`);
+    assert.equal((await store.read('small', 0, 1000, 1e9)).length, 300);
+    await store.close();
+  });
+
   test('a warning says so while old records cannot be read for copying', async (t) => {
     const disk = new MemoryDisk();
     const store = new SegmentStore(disk, { segmentBytes });

@@ -249,12 +249,12 @@ async function isBlank(disk: Disk, number: number): Promise<boolean> {
   });
 }
 
-/** Notes where the records of a frame are. Each takes an equal share of it, filling included. */
+/** Notes where the records of a frame are. They share its header, table and filling in proportion to their sizes. */
 export function note(positions: Positions, position: number, frame: Pick<FoundFrame, 'header' | 'entries'>): void {
   const entries = frame.entries ?? [];
-  const share = Math.floor(spanOf(frame.header) / entries.length);
-  for (const { kind, group, instance } of entries) {
-    if (kind === 'record') positions.set(group, instance, position, share);
+  const spanPerByte = spanOf(frame.header) / entries.reduce((sum, { length }) => sum + length, 0);
+  for (const { kind, group, instance, length } of entries) {
+    if (kind === 'record') positions.set(group, instance, position, Math.floor(length * spanPerByte));
   }
 }
 
