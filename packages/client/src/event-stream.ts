@@ -1,10 +1,10 @@
 // Reads a stream of Server-Sent Events. After a lost connection it continues on any node that answers.
 import { either } from './abort.js';
-import type { Requests } from './connection.js';
 import { forApp, isPaxmeshError, newHistory, reasonFor } from './errors.js';
 import { foreignAnswer, parse } from './exchange.js';
 import type { Request } from './nodes.js';
 import { warn } from './platform.js';
+import type { Requests } from './requests.js';
 import { isRefusal, retriesOf } from './retries.js';
 import { pause } from './time.js';
 

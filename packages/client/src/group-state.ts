@@ -1,9 +1,10 @@
 // The master and the members of a group, once or after each change.
-import type { Requests } from './connection.js';
+
 import { isPassing, newHistory } from './errors.js';
 import { frames } from './event-stream.js';
 import { jsonIn } from './exchange.js';
 import { checkOptions } from './options.js';
+import type { Requests } from './requests.js';
 import type { Master, Members } from './types.js';
 import { WATCH_OPTIONS, type WatchOptions } from './watch.js';
 

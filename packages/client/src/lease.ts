@@ -1,10 +1,10 @@
 // Renews a lock and detects its end. It is valid for nine tenths of its lifetime after the last successful
 // request was sent, so it ends in this process before it can end in the cluster.
 import { either, onAbort } from './abort.js';
-import type { Command, Requests } from './connection.js';
 import { type ErrorDetails, isPassing, isPaxmeshError, PaxmeshError } from './errors.js';
 import type { Request } from './nodes.js';
 import { clock } from './platform.js';
+import type { Command, Requests } from './requests.js';
 import { pause, Stopwatch } from './time.js';
 
 /** Fields that identify a lock in commands. */

@@ -1,6 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { either } from './abort.js';
-import type { Requests } from './connection.js';
 import { isForeign, isOutage, isPaxmeshError } from './errors.js';
 import { randomText } from './idempotency-keys.js';
 import { Lease, whileHeld } from './lease.js';
@@ -8,6 +7,7 @@ import type { Request } from './nodes.js';
 import { Operations } from './operations.js';
 import { checkName, checkNumber, checkOptions, encodeName } from './options.js';
 import { processName } from './platform.js';
+import type { Requests } from './requests.js';
 import { isRefusal, type Retries, retriesOf } from './retries.js';
 import { Deadline, pause } from './time.js';
 

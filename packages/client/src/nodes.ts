@@ -27,6 +27,13 @@ export interface Request {
   readonly failed?: ((error: unknown) => void) | undefined;
 }
 
+export interface TimeLimits {
+  /** For the start of the response. */
+  readonly timeoutMs: number;
+  /** For all of it. */
+  readonly wholeMs: number;
+}
+
 export interface NodesOptions {
   readonly urls: readonly string[];
   readonly group: string;
@@ -140,6 +147,26 @@ export class Nodes {
     } catch (error) {
       this.#failed(place, gid, error);
       if (isOutage(error) || isAboutNode(error)) this.leave(place);
+      throw error;
+    }
+  }
+
+  /**
+   * Like `exchange`, but returns the replies that `read` finds in the answer. Also leaves the node if one of them says
+   * that it can't serve the call, or if the answer isn't from a node.
+   */
+  async ask<Reply>(
+    request: Request,
+    { timeoutMs, wholeMs }: TimeLimits,
+    read: (answer: Answer) => readonly Reply[],
+  ): Promise<readonly Reply[]> {
+    const url = this.#current;
+    try {
+      const replies = read(await this.exchange(request, timeoutMs, wholeMs));
+      if (replies.some((reply) => isOutage(reply) || isAboutNode(reply))) this.leave(url);
+      return replies;
+    } catch (error) {
+      if (isForeign(error)) this.leave(url);
       throw error;
     }
   }

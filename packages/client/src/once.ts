@@ -1,10 +1,10 @@
-import type { CallOptions, Requests } from './connection.js';
 import { isPassing, isPaxmeshError } from './errors.js';
 import { KeyValues } from './kv.js';
 import { type Loop, lineOf, runLocked } from './lead.js';
 import type { Lock } from './lock.js';
 import { checkFunction, checkName, checkOptions } from './options.js';
 import { warn } from './platform.js';
+import type { CallOptions, Requests } from './requests.js';
 
 export interface OnceOptions extends CallOptions {
   /** How long the cluster remembers the name. Default: 90 days. */

@@ -1,6 +1,6 @@
-import type { Requests } from './connection.js';
 import { acquireLock, type Lock, type LockOptions } from './lock.js';
 import { checkFunction, checkName, checkNumber, checkOptions } from './options.js';
+import type { Requests } from './requests.js';
 
 const PLACES_MAX = 1000;
 

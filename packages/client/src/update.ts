@@ -1,8 +1,9 @@
 // Changes keys with a function: reads the keys, calls the function, and writes the result. If another client has
 // changed one of the keys, it starts over.
-import type { CallOptions, ReadAnswer, Requests } from './connection.js';
+
 import { isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
 import { repliesIn } from './exchange.js';
+import type { CallOptions, ReadAnswer, Requests } from './requests.js';
 import { Deadline, pause } from './time.js';
 import type { Transaction } from './transaction.js';
 import { decode, encode } from './value.js';

@@ -1,7 +1,7 @@
 import { aborted } from './abort.js';
-import type { Requests } from './connection.js';
 import { frames, type Mirroring } from './event-stream.js';
 import { checkOptions } from './options.js';
+import type { Requests } from './requests.js';
 import { decode, type EncodedValue } from './value.js';
 
 export interface Entry<Value = unknown> {

@@ -1,0 +1,270 @@
+// One call of a client, from its first attempt to its answer. Only this file decides whether a call is sent again, and
+// what its outcome is.
+import { aborted, onAbort } from './abort.js';
+import { forApp, forOwnKey, isAboutNode, isForeign, isForGood, isOutage, newHistory, PaxmeshError } from './errors.js';
+import type { IdempotencyKeys } from './idempotency-keys.js';
+import type { Nodes, Request } from './nodes.js';
+import { checkNumber } from './options.js';
+import { clock } from './platform.js';
+import type { CallOptions, Command } from './requests.js';
+import type { Deadlines } from './time.js';
+
+/** Time limit of the first attempt. It doubles with each retry. */
+const ATTEMPT_MS = 2000;
+/** Large values get more time, because an attempt that times out costs the nodes as much as one that succeeds. */
+const CHARACTERS_PER_MS = 2000;
+/** Even a call with a short timeout gets this many attempts, because the first node may be down. */
+const ATTEMPTS_MIN = 3;
+/** Pause after all nodes have failed. It doubles each time. */
+const PAUSE_MS = 50;
+const PAUSE_MS_MAX = 1000;
+/** Share of a command's time that is reserved to find out whether it was applied. */
+const SETTLING_SHARE = 0.2;
+/** Longest timeout of a call. The server can settle a key for ten minutes after it was first sent. */
+const CALL_MS_MAX = 9 * 60_000;
+/** Statuses with which a proxy refuses a request that is too large. */
+const ABOUT_REQUEST: ReadonlySet<number | null> = new Set([413, 414, 431]);
+
+/** The result or the error of a command that was applied. `none`: it never will be. */
+export type Settled<Result> = Result | PaxmeshError | 'none' | 'unknown';
+
+/** The client chooses the key, and asks the log for the outcome if no attempt says it. */
+interface ClientKey<Result> {
+  readonly kind: 'client-key';
+  readonly keys: IdempotencyKeys;
+  /** Cancels the command with this key, unless it was applied. */
+  readonly settle: (key: string, timeoutMs: number) => Promise<Settled<Result>>;
+  /** See Command. */
+  readonly undo: ((result: Result) => Promise<void>) | undefined;
+}
+
+/** What keeps a call from being applied twice. */
+export type Idempotency<Result> =
+  | ClientKey<Result>
+  /** The caller may use its key again, so the client must not settle it. */
+  | { readonly kind: 'caller-key'; readonly key: string }
+  /** The call is only sent again if no attempt can have been applied. */
+  | { readonly kind: 'none' }
+  | typeof SAFE_TO_REPEAT;
+
+export const SAFE_TO_REPEAT = { kind: 'not-needed' } as const;
+
+export interface NewCall<Sent, Result> extends Pick<Command, 'gid'> {
+  /** Its line, or its whole request. */
+  readonly sent: Sent;
+  /** Approximate length of its line. */
+  readonly characters?: number;
+  readonly idempotency: Idempotency<Result>;
+  /** As the app has passed them. */
+  readonly options: CallOptions;
+  readonly caller: { resolve(result: Result): void; reject(error: unknown): void };
+  /** See Command. */
+  readonly inOrderOf?: string | undefined;
+  readonly waitMs?: Request['waitMs'];
+  readonly failed?: Request['failed'];
+}
+
+/** What all calls of a connection share. */
+export interface CallContext {
+  readonly nodes: Pick<Nodes, 'count' | 'gid' | 'hasAnswered'>;
+  /** For calls without their own. */
+  readonly timeoutMs: number;
+  readonly closing: AbortSignal;
+  readonly deadlines: Deadlines<{ readonly lateAt: number; timeOut(): void }>;
+}
+
+export class Call<Sent, Result extends object> {
+  readonly sent: Sent;
+  readonly characters: number;
+  readonly inOrderOf: string | undefined;
+  /** When the caller must have its answer. */
+  readonly endsAt: number;
+  /** When the attempts end. The time until `endsAt` is for settling. */
+  readonly lateAt: number;
+  readonly #given: NewCall<Sent, Result>;
+  readonly #context: CallContext;
+  readonly #onEnd: (call: Call<Sent, Result>) => void;
+  readonly #firstAttemptMs: number;
+  readonly #forgetSignal: () => void;
+  /** `settling`: the client asks the log for the outcome. */
+  #state: 'open' | 'settling' | 'over' = 'open';
+  #key: string | null;
+  #attempts = 0;
+  /** Number of attempts that were or might still be applied. */
+  #uncertain = 0;
+  #lastError: PaxmeshError | null = null;
+
+  /** Throws if an option is wrong, or the signal has fired. `onEnd` is called before the caller gets its answer. */
+  constructor(given: NewCall<Sent, Result>, context: CallContext, onEnd: (call: Call<Sent, Result>) => void) {
+    const { idempotency, characters = 0, waitMs = 0 } = given;
+    const { timeoutMs = context.timeoutMs, signal, ...unknown } = given.options;
+    // Calls pass on the options that they don't know, so this finds misspelled ones.
+    for (const name in unknown) throw new PaxmeshError('invalid-request', `unknown option ${name}`);
+    checkNumber('timeoutMs', timeoutMs, 0);
+    if (signal?.aborted === true) throw aborted(signal);
+    const wholeMs = Math.min(waitMs + timeoutMs, CALL_MS_MAX);
+    const settlingMs = idempotency.kind === 'client-key' ? Math.min(timeoutMs, wholeMs) * SETTLING_SHARE : 0;
+    this.sent = given.sent;
+    this.characters = characters;
+    this.inOrderOf = given.inOrderOf;
+    this.endsAt = clock.now() + wholeMs;
+    this.lateAt = this.endsAt - settlingMs;
+    this.#given = given;
+    this.#context = context;
+    this.#onEnd = onEnd;
+    this.#firstAttemptMs = waitMs + Math.min(ATTEMPT_MS + characters / CHARACTERS_PER_MS, timeoutMs / ATTEMPTS_MIN);
+    this.#key = idempotency.kind === 'caller-key' ? idempotency.key : null;
+    context.deadlines.add(this);
+    this.#forgetSignal = onAbort(signal, () => this.#abort(signal));
+  }
+
+  /** Whether it can still be sent. */
+  get isOpen(): boolean {
+    return this.#state === 'open';
+  }
+
+  /** Its idempotency key. One of the client is only chosen for the first attempt. */
+  get key(): string | null {
+    return this.#key;
+  }
+
+  get attempts(): number {
+    return this.#attempts;
+  }
+
+  /** Time limit of the current attempt. */
+  get attemptMs(): number {
+    return this.#firstAttemptMs * 2 ** (this.#attempts - 1);
+  }
+
+  /** Fails the call if it has positions from another history, because they might match something in the current one. */
+  checkHistory(): void {
+    const { gid = null } = this.#given;
+    const current = this.#context.nodes.gid;
+    if (gid === null || gid === current) return;
+    const detail = `the history of the group has changed, and its gid is now ${current}`;
+    this.#fail(new PaxmeshError('precondition-failed', detail, { status: 412, facts: { gid: current } }));
+  }
+
+  beginAttempt(): void {
+    const { idempotency } = this.#given;
+    // A call that still waits to be sent has no number, because that would delay the release of later ones.
+    if (idempotency.kind === 'client-key') this.#key ??= idempotency.keys.next();
+    this.#attempts += 1;
+    this.#uncertain += 1;
+  }
+
+  /** Takes the reply to an attempt. If the call is still open afterwards, it must be sent again. */
+  endAttempt(reply: Result | PaxmeshError): void {
+    if (this.#state === 'over') return;
+    if (!(reply instanceof PaxmeshError)) {
+      this.#resolve(reply);
+      return;
+    }
+    this.#given.failed?.(reply);
+    // The log has decided this for all attempts, even if the outcome is unknown.
+    if (reply.code === 'machine-failed') this.#uncertain = 0;
+    else if (reply.outcome !== 'unknown') this.#uncertain -= 1;
+    const before = this.#lastError ?? reply;
+    if (this.#state === 'settling') {
+      // Settling cancels the command, so that answer does not say why the call has failed.
+      if (this.#uncertain === 0) this.#fail(reply.code === 'cancelled' ? before.withOutcome('none') : reply);
+      return;
+    }
+    // A response from a removed node does not mean that the failed members are gone.
+    this.#lastError = reply.code === 'not-a-member' && isOutage(before) ? before : reply;
+    if (!this.#mayRepeat(reply) || !this.#canRepeatHelp(reply)) this.#fail(this.#lastError);
+  }
+
+  /** Called at `lateAt`. */
+  timeOut(): void {
+    const reason =
+      this.#uncertain > 0 ? 'no node answered in time' : 'too many calls are already running to send this one in time';
+    this.#fail(this.#lastError ?? new PaxmeshError('unreachable', reason));
+  }
+
+  #mayRepeat(reply: PaxmeshError): boolean {
+    if (this.#context.closing.aborted || isForGood(reply) || clock.now() + PAUSE_MS > this.endsAt) return false;
+    return this.#given.idempotency.kind !== 'none' || this.#uncertain === 0;
+  }
+
+  #canRepeatHelp(reply: PaxmeshError): boolean {
+    const { nodes } = this.#context;
+    const error = this.#lastError;
+    if (isOutage(error)) return true;
+    // Until a node has answered, the error page of a proxy probably means that the address is wrong.
+    if (isForeign(error) && nodes.hasAnswered && !ABOUT_REQUEST.has(error.status)) return true;
+    if (isAboutNode(reply) && this.#attempts < nodes.count) return true;
+    // A call without positions is just as valid in the new history.
+    return newHistory(reply) !== null && (this.#given.gid ?? null) === null;
+  }
+
+  /** Ends the attempts. If one of them may have been applied, the log decides the outcome. */
+  #fail(error: PaxmeshError): void {
+    const { idempotency } = this.#given;
+    if (idempotency.kind === 'client-key' && this.#key !== null && this.#uncertain > 0) {
+      void this.#settle(idempotency, this.#key, error);
+    } else this.#reject(idempotency.kind === 'caller-key' ? forOwnKey(error) : error);
+  }
+
+  async #settle({ settle }: ClientKey<Result>, key: string, error: PaxmeshError): Promise<void> {
+    this.#context.deadlines.delete(this);
+    this.#state = 'settling';
+    this.#lastError = error;
+    const settled = await settle(key, this.endsAt - clock.now());
+    // An attempt may have been answered since, or the signal has fired.
+    if (this.#state !== 'settling') return;
+    if (typeof settled === 'string') this.#reject(error.withOutcome(settled));
+    else if (settled instanceof PaxmeshError) this.#reject(settled);
+    else this.#resolve(settled);
+  }
+
+  #abort(signal: AbortSignal | undefined): void {
+    const { idempotency, caller } = this.#given;
+    const isUncertain = this.#uncertain > 0;
+    this.#end();
+    caller.reject(aborted(signal, isUncertain ? 'unknown' : 'none'));
+    if (isUncertain && idempotency.kind === 'client-key' && idempotency.undo !== undefined && this.#key !== null) {
+      void this.#undo(idempotency, this.#key);
+    } else this.#releaseKey();
+  }
+
+  async #undo({ settle, undo }: ClientKey<Result>, key: string): Promise<void> {
+    const settled = await settle(key, this.#context.timeoutMs);
+    this.#releaseKey();
+    if (typeof settled === 'string' || settled instanceof PaxmeshError) return;
+    // The caller already has its answer. If this fails, what the command has acquired ends by its time.
+    await undo?.(settled).catch(() => undefined);
+  }
+
+  #resolve(result: Result): void {
+    this.#end();
+    this.#releaseKey();
+    this.#given.caller.resolve(result);
+  }
+
+  #reject(error: PaxmeshError): void {
+    this.#end();
+    this.#releaseKey();
+    this.#given.caller.reject(forApp(error));
+  }
+
+  #end(): void {
+    this.#state = 'over';
+    this.#context.deadlines.delete(this);
+    this.#forgetSignal();
+    this.#onEnd(this);
+  }
+
+  /** Lets the server forget the key and its outcome. */
+  #releaseKey(): void {
+    const { idempotency } = this.#given;
+    if (idempotency.kind === 'client-key' && this.#key !== null) idempotency.keys.ended(this.#key);
+  }
+}
+
+/** Returns how long to wait after this many attempts: not at all, until each node has had one. */
+export function pauseMsAfter(attempts: number, nodeCount: number): number {
+  if (attempts % nodeCount > 0) return 0;
+  return Math.min(PAUSE_MS * 2 ** (attempts - 1), PAUSE_MS_MAX) * (0.5 + Math.random() / 2);
+}

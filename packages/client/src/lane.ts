@@ -1,0 +1,169 @@
+// A queue of calls. Those that wait at the same time share a request, and only a limited number of requests run at once.
+import { Call, type CallContext, type NewCall, pauseMsAfter } from './call.js';
+import { PaxmeshError } from './errors.js';
+import type { TimeLimits } from './nodes.js';
+import { clock } from './platform.js';
+
+/**
+ * Maximum characters per request, so that it passes proxies with the usual limit of 1 MB. A larger command is sent
+ * separately.
+ */
+const CHARACTERS_MAX = 256 * 1024;
+/** Requests are sized so that nodes can answer them in this time. A renewal then never waits long behind a burst. */
+const ANSWER_MS = 500;
+const SHARE_MIN = 50;
+
+type Batch<Item> = readonly [Item, ...Item[]];
+
+/** Sends one request. Resolves with a reply for each call, or rejects with one error for all. */
+export type Send<Sent, Result> = (
+  calls: Batch<{ readonly sent: Sent; readonly key: string | null }>,
+  limits: TimeLimits,
+) => Promise<readonly (Result | PaxmeshError)[]>;
+
+interface LaneLimits {
+  /** How many requests run at once. */
+  readonly requestsMax: number;
+  /** How many calls share one. */
+  readonly callsMax: number;
+}
+
+export class Lane<Sent, Result extends object> {
+  readonly #context: CallContext;
+  readonly #limits: LaneLimits;
+  readonly #send: Send<Sent, Result>;
+  /** Calls from index `#next` on wait to be sent. */
+  #calls: Call<Sent, Result>[] = [];
+  #next = 0;
+  #requests = 0;
+  /** How many calls share a request at the moment. */
+  #share: number;
+  /** For each `inOrderOf`, the number of calls that were sent and aren't answered. */
+  readonly #unanswered = new Map<string, number>();
+
+  constructor(context: CallContext, limits: LaneLimits, send: Send<Sent, Result>) {
+    this.#context = context;
+    this.#limits = limits;
+    this.#send = send;
+    this.#share = Math.min(SHARE_MIN, limits.callsMax);
+  }
+
+  /** Throws if an option is wrong, or the signal has fired. */
+  add(call: NewCall<Sent, Result>): void {
+    this.#calls.push(new Call(call, this.#context, this.#onEnd));
+    if (this.#calls.length - this.#next === 1) this.#flushSoon();
+  }
+
+  /** Waits for the other calls of this turn of the event loop. Tests replace queueMicrotask, but not promises. */
+  #flushSoon(): void {
+    void Promise.resolve().then(() => this.#flush());
+  }
+
+  #flush(): void {
+    while (this.#requests < this.#limits.requestsMax) {
+      const taken = this.#take();
+      if (taken.length === 0) return;
+      for (const call of taken) call.checkHistory();
+      const calls = taken.filter(({ isOpen }) => isOpen);
+      if (isBatch(calls)) void this.#attempt(calls);
+    }
+  }
+
+  /** Removes and returns calls that can share a request, up to the first that must wait. */
+  #take(): Call<Sent, Result>[] {
+    const taken: Call<Sent, Result>[] = [];
+    let characters = 0;
+    for (; taken.length < this.#share; this.#next++) {
+      const call = this.#calls[this.#next];
+      if (call === undefined) break;
+      if (!call.isOpen) continue;
+      characters += call.characters;
+      if (this.#mustWait(call) || (characters > CHARACTERS_MAX && taken.length > 0)) break;
+      taken.push(call);
+    }
+    if (this.#next * 2 >= this.#calls.length) {
+      this.#calls = this.#calls.slice(this.#next);
+      this.#next = 0;
+    }
+    return taken;
+  }
+
+  /** Requests can overtake each other, so a call waits for the answers to earlier ones with its `inOrderOf`. */
+  #mustWait({ inOrderOf, attempts }: Call<Sent, Result>): boolean {
+    return attempts === 0 && inOrderOf !== undefined && this.#unanswered.has(inOrderOf);
+  }
+
+  readonly #onEnd = ({ inOrderOf, attempts }: Call<Sent, Result>): void => {
+    if (inOrderOf === undefined || attempts === 0) return;
+    if (this.#countUnanswered(inOrderOf, -1) === 0 && this.#next < this.#calls.length) this.#flushSoon();
+  };
+
+  /** Returns the new number. */
+  #countUnanswered(inOrderOf: string, change: 1 | -1): number {
+    const count = (this.#unanswered.get(inOrderOf) ?? 0) + change;
+    if (count > 0) this.#unanswered.set(inOrderOf, count);
+    else this.#unanswered.delete(inOrderOf);
+    return count;
+  }
+
+  async #attempt(calls: Batch<Call<Sent, Result>>): Promise<void> {
+    const sentAt = clock.now();
+    for (const call of calls) {
+      if (call.attempts === 0 && call.inOrderOf !== undefined) this.#countUnanswered(call.inOrderOf, 1);
+      call.beginAttempt();
+    }
+    this.#requests += 1;
+    let replies: readonly (Result | PaxmeshError)[];
+    try {
+      replies = await this.#send(calls, limitsFor(calls, sentAt));
+    } catch (thrown) {
+      const error = thrown instanceof PaxmeshError ? thrown : unsendable(thrown);
+      replies = calls.map(() => error);
+    }
+    this.#requests -= 1;
+    this.#adaptShare(calls.length, clock.now() - sentAt);
+    for (const [place, reply] of replies.entries()) calls[place]?.endAttempt(reply);
+    const open = calls.filter(({ isOpen }) => isOpen);
+    if (open.length > 0) this.#repeat(open);
+    this.#flush();
+  }
+
+  /** Puts the calls first in the queue, after a pause if all nodes have failed. */
+  #repeat(calls: readonly Call<Sent, Result>[]): void {
+    const sendAgain = (): void => {
+      this.#calls = [...calls, ...this.#calls.slice(this.#next)];
+      this.#next = 0;
+      this.#flush();
+    };
+    const pauseMs = pauseMsAfter(Math.max(...calls.map(({ attempts }) => attempts)), this.#context.nodes.count);
+    if (pauseMs === 0) sendAgain();
+    else clock.setTimeout(sendAgain, pauseMs);
+  }
+
+  /** Adjusts how many calls share a request, based on how long the nodes took. */
+  #adaptShare(answered: number, tookMs: number): void {
+    if (answered < this.#share) return;
+    const manageable = Math.round(answered * Math.min(2, ANSWER_MS / tookMs));
+    this.#share = Math.min(this.#limits.callsMax, Math.max(SHARE_MIN, manageable));
+  }
+}
+
+function isBatch<Item>(items: readonly Item[]): items is Batch<Item> {
+  return items.length > 0;
+}
+
+/** A request gets the longest time that any of its calls has. */
+function limitsFor(calls: readonly { readonly attemptMs: number; readonly endsAt: number }[], now: number): TimeLimits {
+  let timeoutMs = 0;
+  let wholeMs = 0;
+  for (const { attemptMs, endsAt } of calls) {
+    wholeMs = Math.max(wholeMs, endsAt - now);
+    timeoutMs = Math.max(timeoutMs, Math.min(attemptMs, endsAt - now));
+  }
+  return { timeoutMs, wholeMs };
+}
+
+function unsendable(thrown: unknown): PaxmeshError {
+  const reason = thrown instanceof Error ? thrown.message : String(thrown);
+  return new PaxmeshError('invalid-request', `the request cannot be sent: ${reason}`);
+}
