@@ -23,11 +23,16 @@ import type {
   RetryOptions,
   WorkerOptions,
 } from 'bullmq';
+import { DONE, NO_LOCK, ObliterateRefusal, PORTION, UNFINISHED } from '../state/codes.js';
+import type { Part } from '../state/queries.js';
 import { Calls } from './calls.js';
-import { connect, type IdleWorker, type PaxmeshConnection, type QueuesClient, type Send } from './connection.js';
+import { Children, type Dependencies, type PageOptions } from './children.js';
+import { connect, type PaxmeshConnection, type QueuesClient } from './connection.js';
+import { JobTaker, type NextJob } from './job-taker.js';
 import { resultRefused, shortened, shortFailure } from './long-texts.js';
-import { packed, partsOf } from './new-jobs.js';
+import { notAdded, packed, partsOf } from './new-jobs.js';
 import { errorOf } from './refusal.js';
+import { allRows, type Range } from './rows.js';
 
 export const createPaxmeshBackend: BackendFactory<PaxmeshBackend, PaxmeshConnection> = (name, opts, options) =>
   new PaxmeshBackend(name, opts, connect(opts.connection), options?.withBlockingConnection ? 'worker' : 'queue');
@@ -35,35 +40,31 @@ export const createPaxmeshBackend: BackendFactory<PaxmeshBackend, PaxmeshConnect
 type Settings = QueueBaseOptions<PaxmeshConnection> & Partial<Omit<WorkerOptions, 'connection'>>;
 /** A `sibling` is created by `forQueue`, and closed with the backend that created it. */
 type Role = 'queue' | 'worker' | 'sibling';
-/** The job, its id, how long the rate limit lasts, and when the next delayed job is due. */
-type NextJob = [JobJson | null, string, number, number];
-/** What a worker took while it waited, until BullMQ asks for it. `next` resolves with null if the command failed. */
-interface TakenEarly {
-  readonly token: string;
-  readonly next: Promise<NextJob | null>;
-}
 type Removal = boolean | number | KeepJobs | undefined;
 type Finished = 'completed' | 'failed';
-type ChildKind = 'processed' | 'unprocessed' | 'ignored' | 'failed';
-/** The key of each child, with its result or the reason why it failed. */
-type Children = readonly (readonly [string, string])[];
-/** The first of the requested rows. `total` is the size of the whole list. */
-interface Part<Row> {
-  readonly total: number;
-  readonly rows: readonly Row[];
-}
-type Dependencies = Awaited<ReturnType<IQueueBackend['getDependencies']>>;
+type Cleaned = readonly [ids: readonly string[], position: unknown];
 type Scheduler = { readonly fields: Record<string, string>; readonly nextMillis: number };
 
-/** Maximum number of jobs that one command handles. */
-const PORTION = 1000;
-const CHILDREN_PAGE = 20;
+/** How a worker ends its job. */
+interface Ending {
+  readonly target: Finished;
+  /** The result as JSON, or the reason why the job failed. */
+  readonly value: string;
+  readonly remove: Removal;
+  readonly token: string;
+  readonly fetchNext: boolean;
+  readonly fields?: Readonly<Record<string, unknown>>;
+}
+
+/** In Redis these are lists, which BullMQ reads in reverse. */
+const LISTS: readonly string[] = ['wait', 'waiting', 'paused', 'active'];
+const KEEP_ALL = -1;
 const KEYS = [
   ...['', 'active', 'wait', 'waiting-children', 'paused', 'id', 'delayed', 'prioritized', 'stalled-check', 'completed'],
   ...['failed', 'stalled', 'repeat', 'limiter', 'meta', 'events', 'pc', 'marker', 'de'],
 ];
 
-export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleWorker {
+export class PaxmeshBackend extends EventEmitter implements IQueueBackend {
   readonly minimumBlockTimeout = 0.001;
   readonly qualifiedName: string;
   readonly keys: KeysMap;
@@ -73,18 +74,14 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
   readonly #connection: QueuesClient;
   readonly #role: Role;
   readonly #calls: Calls;
-  readonly #send: Send = (...call) => this.#calls.do(...call);
   /** Fails after the usual timeout, for calls that a worker repeats itself. */
   readonly #timedCalls: Calls;
+  readonly #taker: JobTaker;
+  readonly #children: Children;
   /** Resolves even if the start failed. */
   #begun: Promise<void> | undefined;
   /** Resolves with the id of the last event at the start. */
   #ready: Promise<string> | undefined;
-  /** The last token with which BullMQ has asked for a job. */
-  #token = '';
-  #early: TakenEarly | undefined;
-  /** Tokens of commands that failed, so it's unknown whether they took a job. */
-  readonly #uncertain = new Set<string>();
 
   constructor(name: string, settings: Settings, connection: QueuesClient, role: Role) {
     super();
@@ -99,6 +96,8 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
       if (this.closing === undefined) this.emit('error', error);
     };
     this.#calls = role === 'worker' ? new Calls(connection, this.qualifiedName, report) : this.#timedCalls;
+    this.#taker = new JobTaker({ qualifiedName: this.qualifiedName, settings, connection, calls: this.#calls });
+    this.#children = new Children(this.#calls);
     if (role === 'sibling') return;
     connection.join();
     this.#begun = this.waitUntilReady().catch(report);
@@ -130,13 +129,7 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
 
   async #close(): Promise<void> {
     this.#calls.stopWaiting();
-    const early = this.#early;
-    this.#early = undefined;
-    const next = await early?.next;
-    // BullMQ has not waited for its job. If this fails, another worker gets it when its lock ends.
-    if (early && next?.[0]) await this.moveJobFromActiveToWait(next[1], early.token).catch(() => undefined);
-    const { running } = this.#connection;
-    for (const [token, { worker }] of running) if (worker === this) running.delete(token);
+    await this.#taker.close();
     if (this.#role !== 'sibling') {
       await this.#connection.presence.remove(this);
       await this.#connection.leave();
@@ -198,17 +191,18 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
       this.#wakeIdle(part.filter(({ job }) => !job.opts.delay).length);
     }
     const ids: (string | number)[] = [];
-    const errors: PaxmeshError[] = [];
+    const errors: unknown[] = [];
     // They are answered in this order.
     for (const added of parts) {
       try {
         ids.push(...(await added));
       } catch (error) {
-        errors.push(error as PaxmeshError);
+        errors.push(error);
       }
     }
     if (errors.length > 0) {
-      explain(errors.find(({ outcome }) => outcome !== 'none') ?? errors[0], entries.length, ids.length);
+      const uncertain = errors.find((error) => !(error instanceof PaxmeshError && error.outcome === 'none'));
+      throw notAdded(uncertain ?? errors[0], entries.length, ids.length);
     }
     return ids.map((id, index) => {
       if (typeof id === 'string') return id;
@@ -221,126 +215,38 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
       return { job, queue: `${prefix}:${queueName}`, ...rest };
     });
     const added = this.#calls.do<(string | number)[]>('addFlow', ...packed(jobs));
-    const ids = await added.catch((error) => explain(error, jobs.length));
+    const ids = await added.catch((error) => Promise.reject(notAdded(error, jobs.length)));
     return ids.map((id) => [null, id]);
   }
 
   /** Lets idle workers of this process take the jobs that were just added. */
   #wakeIdle(count: number): void {
     const { workers } = this.#connection;
+    const send = this.#calls.do.bind(this.#calls);
     let left = count;
     for (const worker of workers.idle) {
       if (left === 0 || workers.isEnding) return;
-      if (worker.qualifiedName === this.qualifiedName && worker.takeEarly(this.#send)) left -= 1;
+      if (worker.qualifiedName === this.qualifiedName && worker.takeEarly(send)) left -= 1;
     }
   }
 
   // Working
 
-  #worker(token: string, name = this.#settings.name) {
-    const { lockDuration, limiter, maxStalledCount: stalledMax } = this.#settings;
-    return { token, name, lockDuration, limiter, stalledMax };
-  }
-
-  #next(token: string, fetchNext = false) {
-    return fetchNext && !this.closing && !this.#connection.isEnding ? this.#worker(token) : undefined;
-  }
-
-  /** Sends a command that ends a worker's job, or takes one. The result may begin with the job that the worker now has. */
-  async #working<Result>(token: string, command: Promise<Result>): Promise<Result> {
-    const { running } = this.#connection;
-    running.set(token, { worker: this, id: null });
-    let id: string | null = null;
-    try {
-      const result = await command;
-      if (Array.isArray(result) && result[0] !== null) id = result[1];
-      return result;
-    } finally {
-      if (id === null || this.closing) running.delete(token);
-      else running.set(token, { worker: this, id });
-    }
-  }
-
   async moveToActive(token: string, name?: string): Promise<NextJob> {
     // A worker must be listed before it gets a job.
     await this.#begun;
-    this.#token = token;
-    const early = this.#early;
-    this.#early = undefined;
-    const next = await early?.next;
-    if (early !== undefined && next != null && next[0] !== null) {
-      if (early.token === token) return next;
-      // BullMQ has chosen another token than expected.
-      await this.moveJobFromActiveToWait(next[1], early.token);
-    }
-    if (this.#connection.isEnding) return [null, '', 0, 0];
-    const take: Send = (...call) => this.#calls.take(...call);
-    return this.#take(take, token, name).catch(() => this.#take(this.#send, token, name));
+    return this.#taker.take(token, name);
   }
 
-  async #take(send: Send, token: string, name?: string): Promise<NextJob> {
-    const isRepeated = this.#uncertain.delete(token);
-    try {
-      return await this.#working(token, send<NextJob>('moveToActive', this.#worker(token, name), isRepeated));
-    } catch (error) {
-      if ((error as { readonly outcome?: string }).outcome !== 'none') this.#uncertain.add(token);
-      throw error;
-    }
-  }
-
-  takeEarly(send: Send): boolean {
-    const token = this.#token;
-    if (this.#early !== undefined || this.#connection.running.has(token)) return false;
-    const early = { token, next: this.#take(send, token).catch(() => null) };
-    this.#early = early;
-    void this.#hasTakenEarly().then((hasTaken) => {
-      if (hasTaken) this.#calls.endWait();
-      // The queue is paused or limited, or another worker was faster.
-      else if (this.#early === early) this.#early = undefined;
-    });
-    return true;
-  }
-
-  /** Returns whether this worker has taken a job while it waited, or might have. */
-  async #hasTakenEarly(): Promise<boolean> {
-    if (this.#early === undefined) return false;
-    const { token, next } = this.#early;
-    const taken = await next;
-    return taken === null ? this.#uncertain.has(token) : taken[0] !== null;
-  }
-
-  /** Resolves when there might be a job. Has no time limit. */
   async waitForJob(): Promise<null> {
-    const { idle } = this.#connection;
-    this.#token = tokenAfter(this.#token);
-    if (this.#token !== '') idle.add(this);
-    try {
-      await this.#untilReady();
-    } catch (error) {
-      if (!(await this.#hasTakenEarly())) throw error;
-    } finally {
-      idle.delete(this);
-    }
+    await this.#taker.waitForJob();
     return null;
   }
 
-  async #untilReady(): Promise<void> {
-    /** When the next delayed job is due, as far as this worker knows. */
-    let dueAt: number | null = null;
-    while (this.#early === undefined) {
-      if (this.#connection.isEnding) await this.#calls.pause();
-      const ms: number = dueAt === null ? Number.POSITIVE_INFINITY : dueAt - Date.now();
-      if (ms <= 0) return;
-      const news: number | null = await this.#calls.wait<number>(ms, 'ready', dueAt);
-      if (news === 0) return;
-      dueAt = news ?? dueAt;
-    }
-  }
-
-  async moveToCompleted(job: MinimalJob, value: unknown, remove: Removal, token: string, fetchNext: boolean) {
-    const result = JSON.stringify(value) ?? 'null';
-    const finished = this.#finish(job, 'completed', result, remove, token, fetchNext);
-    return finished.catch((error) => Promise.reject(resultRefused(error, result)));
+  async moveToCompleted(job: MinimalJob, result: unknown, remove: Removal, token: string, fetchNext: boolean) {
+    const value = JSON.stringify(result) ?? 'null';
+    const finished = this.#finish(job, { target: 'completed', value, remove, token, fetchNext });
+    return finished.catch((error) => Promise.reject(resultRefused(error, value)));
   }
 
   moveToFailed(
@@ -349,20 +255,14 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
     remove: Removal,
     token: string,
     fetchNext: boolean,
-    fields?: Record<string, unknown>,
+    failure?: Record<string, unknown>,
   ) {
-    return this.#finish(job, 'failed', shortened(reason), remove, token, fetchNext, shortFailure(fields));
+    const fields = shortFailure(failure);
+    return this.#finish(job, { target: 'failed', value: shortened(reason), remove, token, fetchNext, fields });
   }
 
-  async #finish(
-    { id, opts }: MinimalJob,
-    target: Finished,
-    value: string,
-    remove: Removal,
-    token: string,
-    fetchNext: boolean,
-    fields?: Record<string, unknown>,
-  ): Promise<{ result: NextJob | []; finishedOn: number }> {
+  async #finish({ id, opts }: MinimalJob, ending: Ending): Promise<{ result: NextJob | []; finishedOn: number }> {
+    const { target, value, remove, token, fetchNext, fields } = ending;
     const { removeOnComplete, removeOnFail, metrics } = this.#settings;
     const options = {
       token,
@@ -370,43 +270,41 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
       attempts: opts.attempts ?? 0,
       metricsMax: metrics?.maxDataPoints ?? 0,
       fields,
-      next: this.#next(token, fetchNext),
+      next: fetchNext ? this.#taker.nextWith(token) : undefined,
     };
     const finishedOn = Date.now();
     const refused = { command: 'moveToFinished', jobId: id, state: 'active' };
-    const finished = this.#calls.must<NextJob | 0>(refused, 'finish', id, target, value, options);
-    const result = await this.#working(token, finished);
-    return { result: result === 0 ? [] : result, finishedOn };
+    const finished = this.#calls.must<NextJob | typeof DONE>(refused, 'finish', id, target, value, options);
+    const result = await this.#taker.track(token, finished);
+    return { result: result === DONE ? [] : result, finishedOn };
   }
 
-  async moveToDelayed(id: string, from: number, delay: number, token = '0', options: MoveToDelayedOpts = {}) {
+  async moveToDelayed(id: string, from: number, delay: number, token = NO_LOCK, options: MoveToDelayedOpts = {}) {
     const { skipAttempt, fieldsToUpdate, fetchNext } = options;
-    const given = { token, skipAttempt, fields: shortFailure(fieldsToUpdate), next: this.#next(token, fetchNext) };
+    const next = fetchNext ? this.#taker.nextWith(token) : undefined;
+    const given = { token, skipAttempt, fields: shortFailure(fieldsToUpdate), next };
     const refused = { command: 'moveToDelayed', jobId: id, state: 'active' };
-    const moved = this.#calls.must<NextJob | 0>(refused, 'moveToDelayed', id, from, delay, given);
-    const result = await this.#working(token, moved);
-    return result === 0 ? [] : result;
+    const moved = this.#calls.must<NextJob | typeof DONE>(refused, 'moveToDelayed', id, from, delay, given);
+    const result = await this.#taker.track(token, moved);
+    return result === DONE ? [] : result;
   }
 
   async moveToWaitingChildren(id: string, token: string, { child }: MoveToWaitingChildrenOpts = {}): Promise<boolean> {
     const refused = { command: 'moveToWaitingChildren', jobId: id, state: 'active' };
     const key = child && `${child.queue}:${child.id}`;
-    const hasMoved = (await this.#calls.must<number>(refused, 'moveToWaitingChildren', id, token, key)) === 0;
+    const hasMoved = (await this.#calls.must<number>(refused, 'moveToWaitingChildren', id, token, key)) === DONE;
     if (hasMoved) this.#connection.running.delete(token);
     return hasMoved;
   }
 
-  moveJobFromActiveToWait(id: string, token = '0'): Promise<number> {
-    const refused = { command: 'moveJobFromActiveToWait', jobId: id, state: 'active' };
-    return this.#working(token, this.#calls.must(refused, 'moveJobFromActiveToWait', id, token));
+  moveJobFromActiveToWait(id: string, token = NO_LOCK): Promise<number> {
+    return this.#taker.giveBack(id, token);
   }
 
-  async retryJob(id: string, lifo: boolean, token = '0', { fieldsToUpdate }: RetryJobOpts = {}): Promise<void> {
+  async retryJob(id: string, lifo: boolean, token = NO_LOCK, { fieldsToUpdate }: RetryJobOpts = {}): Promise<void> {
     const refused = { command: 'retryJob', jobId: id, state: 'active' };
-    await this.#working(
-      token,
-      this.#calls.must(refused, 'retryJob', id, lifo ?? false, token, shortFailure(fieldsToUpdate)),
-    );
+    const fields = shortFailure(fieldsToUpdate);
+    await this.#taker.track(token, this.#calls.must<number>(refused, 'retryJob', id, lifo, token, fields));
   }
 
   async retryFinishedJob({ id, opts }: MinimalJob, state: Finished, options: RetryOptions = {}): Promise<void> {
@@ -415,11 +313,11 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
     await this.#calls.must({ command: 'reprocessJob', jobId: id, state }, 'retryFinishedJob', ...given);
   }
 
-  retryFinishedJobs(state: Finished = 'failed', count = 1000, timestamp = Date.now()): Promise<number> {
+  retryFinishedJobs(state: Finished = 'failed', count = PORTION, timestamp = Date.now()): Promise<number> {
     return this.#calls.do('retryFinishedJobs', state, count, timestamp);
   }
 
-  promoteJobs(count = 1000): Promise<number> {
+  promoteJobs(count = PORTION): Promise<number> {
     return this.#calls.do('promoteJobs', count);
   }
 
@@ -438,12 +336,11 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
   async moveStalledJobsToWait(): Promise<string[]> {
     if (!(await this.#timedCalls.ask('hasStalled'))) return [];
     const stalled: string[] = [];
-    do
-      stalled.push(
-        ...(await this.#timedCalls.do<string[]>('moveStalledJobsToWait', this.#settings.maxStalledCount ?? 1)),
-      );
-    while (stalled.length > 0 && stalled.length % PORTION === 0);
-    return stalled;
+    for (;;) {
+      const some = await this.#timedCalls.do<string[]>('moveStalledJobsToWait', this.#settings.maxStalledCount ?? 1);
+      stalled.push(...some);
+      if (some.length < PORTION) return stalled;
+    }
   }
 
   async extendLock(id: string, token: string, duration: number): Promise<number> {
@@ -473,9 +370,9 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
   }
 
   async getJobLogs(id: string, start: number, end: number, asc: boolean): Promise<{ logs: string[]; count: number }> {
-    const ask = (from: number, to: number) => this.#calls.ask<Part<string>>('logs', id, from, to, asc);
-    const first = await ask(start, end);
-    return { logs: await whole(first, start, end, ask), count: first.total };
+    const ask = (range: Range) => this.#calls.ask<Part<string>>('logs', id, range.start, range.end, asc);
+    const first = await ask({ start, end });
+    return { logs: await allRows(first, { start, end }, ask), count: first.total };
   }
 
   async getJobData(id: string): Promise<JobJson | undefined> {
@@ -503,66 +400,34 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
   // Flows
 
   async removeUnprocessedChildren(id: string): Promise<void> {
-    while (await this.#calls.do<number>('removeUnprocessedChildren', id));
+    while ((await this.#calls.do('removeUnprocessedChildren', id)) === UNFINISHED);
   }
 
   async removeChildDependency(id: string, parentKey: string): Promise<boolean> {
     const refused = { command: 'removeChildDependency', jobId: id, parentKey };
-    return (await this.#calls.must<number>(refused, 'removeChildDependency', id, parentKey)) === 0;
+    return (await this.#calls.must<number>(refused, 'removeChildDependency', id, parentKey)) === DONE;
   }
 
   getDependencyCounts(id: string, types: string[]): Promise<number[]> {
-    return this.#calls.ask('childCounts', id, types);
+    return this.#children.count(id, types);
   }
 
-  async #children(id: string, kind: ChildKind, start = 0, end = -1): Promise<Children> {
-    const ask = (from: number, to: number) => this.#calls.ask<Part<Children[number]>>('children', id, kind, from, to);
-    return whole(await ask(start, end), start, end, ask);
-  }
-
-  async getDependencies(id: string, options: DependenciesOpts = {}): Promise<Dependencies> {
-    const kinds = Object.keys(SHOWN) as ChildKind[];
-    const paged = kinds.filter((kind) => options[kind]);
-    const pages = await Promise.all(
-      (paged.length > 0 ? paged : kinds).map(async (kind) => {
-        const { cursor = 0, count = CHILDREN_PAGE } = options[kind] ?? {};
-        if (paged.length === 0) return { [kind]: SHOWN[kind](await this.#children(id, kind)) };
-        const end = cursor + count;
-        const children = await this.#children(id, kind, cursor, end);
-        const next = kind === 'failed' || children.length > count ? end : 0;
-        return {
-          [kind]: SHOWN[kind](children.slice(0, count)),
-          [`next${kind.charAt(0).toUpperCase()}${kind.slice(1)}Cursor`]: next,
-        };
-      }),
-    );
-    return Object.assign({}, ...pages);
+  getDependencies(id: string, options: DependenciesOpts = {}): Promise<Dependencies> {
+    return this.#children.dependencies(id, options);
   }
 
   async getProcessedChildrenValues(id: string): Promise<Record<string, string>> {
-    return Object.fromEntries(await this.#children(id, 'processed'));
+    return Object.fromEntries(await this.#children.list(id, 'processed'));
   }
 
   async getIgnoredChildrenFailures(id: string): Promise<Record<string, string>> {
-    return Object.fromEntries(await this.#children(id, 'ignored'));
+    return Object.fromEntries(await this.#children.list(id, 'ignored'));
   }
 
   /** `key` identifies the children of a job, of which `dependencies` are the unprocessed ones. */
-  async paginate(key: string, { start, end, fetchJobs }: Parameters<IQueueBackend['paginate']>[1]) {
+  paginate(key: string, options: PageOptions) {
     const [, id = '', set] = /^(.*):(\w+)$/s.exec(key.slice(this.qualifiedName.length + 1)) ?? [];
-    const kind = set === 'processed' ? 'processed' : 'unprocessed';
-    const [total = 0] = await this.getDependencyCounts(id, [kind]);
-    const children = await this.#children(id, kind, start, end);
-    const jobs = fetchJobs ? await this.#jobsOf(keysOf(children)) : [];
-    const items = children.map(([child, value]) =>
-      kind === 'processed' ? { id: child, ...read(value) } : { id: child },
-    );
-    return { cursor: '0', items, total, jobs };
-  }
-
-  async #jobsOf(keys: readonly string[]): Promise<JobJson[]> {
-    const ask = (from: number) => this.#calls.ask<Part<JobJson | null>>('jobsOf', keys.slice(from));
-    return (await whole(await ask(0), 0, -1, ask)).filter((job) => job !== null);
+    return this.#children.page(id, set === 'processed' ? 'processed' : 'unprocessed', options);
   }
 
   // The queue
@@ -582,18 +447,18 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
     let position: unknown = null;
     do {
       const left = limit === 0 ? 0 : limit - cleaned.length;
-      const some = await this.#calls.do<[string[], unknown]>('clean', stateOf(state), timestamp, left, position);
-      cleaned.push(...some[0]);
-      position = some[1];
+      const [ids, next]: Cleaned = await this.#calls.do<Cleaned>('clean', stateOf(state), timestamp, left, position);
+      cleaned.push(...ids);
+      position = next;
     } while (position !== null && (limit === 0 || cleaned.length < limit));
     return cleaned;
   }
 
   async obliterate({ force, count }: { force: boolean; count: number }): Promise<number> {
-    const left = await this.#calls.do<number>('obliterate', force, count);
-    if (left === -1) throw new Error('Cannot obliterate non-paused queue');
-    if (left === -2) throw new Error('Cannot obliterate queue with active jobs');
-    return left;
+    const result = await this.#calls.do<number>('obliterate', force, count);
+    if (result === ObliterateRefusal.NotPaused) throw new Error('Cannot obliterate non-paused queue');
+    if (result === ObliterateRefusal.HasActiveJobs) throw new Error('Cannot obliterate queue with active jobs');
+    return result;
   }
 
   /** There are none, because each job is in exactly one state. */
@@ -615,18 +480,16 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
 
   async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
     const parts = await this.#calls.ask<Part<string>[]>('range', types.map(stateOf), start, end, asc);
-    const ranges = await Promise.all(
-      parts.map((part, index) => {
-        const ask = async (from: number, to: number) => {
-          const state = stateOf(types[index] as JobType);
-          return (await this.#calls.ask<[Part<string>]>('range', [state], from, to, asc))[0];
-        };
-        return whole(part, start, end, ask);
-      }),
-    );
-    // In Redis these are lists, which BullMQ reads in reverse.
-    const isList = (type?: JobType): boolean => ['wait', 'waiting', 'paused', 'active'].includes(type as string);
-    return ranges.map((ids, index) => (asc && isList(types[index]) ? ids.reverse() : ids)) as [string][];
+    const ranges = types.map(async (type, index) => {
+      const ask = async (rest: Range) => {
+        const [part] = await this.#calls.ask<[Part<string>]>('range', [stateOf(type)], rest.start, rest.end, asc);
+        return part;
+      };
+      const ids = await allRows(parts[index] as Part<string>, { start, end }, ask);
+      // BullMQ's type has one id for each state, but it expects all of them.
+      return (asc && LISTS.includes(type) ? ids.reverse() : ids) as [string];
+    });
+    return Promise.all(ranges);
   }
 
   getMetrics(type: Finished, start = 0, end = -1): Promise<[string[], string[], number]> {
@@ -755,72 +618,15 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend, IdleW
     const after = id === '$' ? await this.#ready : id;
     for (;;) {
       const events = await this.#calls.wait<[string, string[]][]>(Number.POSITIVE_INFINITY, 'events', after);
-      if (events !== null) return [[this.keys['events'] as string, events]];
+      if (events !== null) return [[this.toKey('events'), events]];
     }
   }
 }
 
-/**
- * Returns the rows from `start` to `end`, given the first part of them. Negative numbers count from the end, as in
- * Redis.
- */
-async function whole<Row>(
-  { total, rows }: Part<Row>,
-  start: number,
-  end: number,
-  ask: (start: number, end: number) => Promise<Part<Row>>,
-): Promise<Row[]> {
-  const all = [...rows];
-  const from = Math.max(start < 0 ? total + start : start, 0);
-  const to = Math.min(end < 0 ? total + end : end, total - 1);
-  for (let some = rows; some.length > 0 && from + all.length <= to; ) {
-    ({ rows: some } = await ask(from + all.length, to));
-    for (const row of some) all.push(row);
-  }
-  return all;
-}
-
-/** Converts the children of each kind to the form that BullMQ expects. */
-const SHOWN = {
-  processed: (children: Children) => Object.fromEntries(children.map(([key, value]) => [key, JSON.parse(value)])),
-  unprocessed: keysOf,
-  ignored: (children: Children) => Object.fromEntries(children),
-  failed: keysOf,
-};
-
-function keysOf(children: Children): string[] {
-  return children.map(([key]) => key);
-}
-
-function read(json: string): { v: unknown } | { err: string } {
-  try {
-    return { v: JSON.parse(json) };
-  } catch (error) {
-    return { err: (error as Error).message };
-  }
-}
-
-/** Throws an error that says whether the jobs were added. */
-function explain(error: unknown, all: number, added = 0): never {
-  if (!(error instanceof PaxmeshError)) throw error;
-  const { code, message, outcome, status, retryable, facts, cause } = error;
-  const jobs = all === 1 ? 'the job' : `${all - added} of ${all} jobs`;
-  const none = `${jobs} ${all === 1 ? 'was' : 'were'} not added`;
-  const what =
-    outcome === 'none' ? none : `${jobs} might have been added; a jobId prevents duplicates while the job exists`;
-  const details = { outcome, retryable, facts, cause, ...(status === null ? {} : { status }) };
-  throw new PaxmeshError(code, `${what}: ${message}`, details);
-}
-
-/** Returns the token with which BullMQ will ask for the next job. Empty if it doesn't number the tokens. */
-function tokenAfter(token: string): string {
-  const [, worker, number] = /^(.+:)(\d+)$/.exec(token) ?? [];
-  return worker === undefined ? '' : `${worker}${Number(number) + 1}`;
-}
-
 function keepOf(remove: Removal): KeepJobs {
   if (typeof remove === 'object') return remove;
-  return { count: typeof remove === 'number' ? remove : remove ? 0 : -1 };
+  if (typeof remove === 'number') return { count: remove };
+  return { count: remove ? 0 : KEEP_ALL };
 }
 
 function stateOf(type: string): string {

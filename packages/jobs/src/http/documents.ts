@@ -1,5 +1,5 @@
 import type { FeatureDocuments } from 'paxmesh/feature';
-import { OPTIONS_CHARACTERS_MAX } from '../state/commands.js';
+import { OPTIONS_CHARACTERS_MAX } from '../state/arguments.js';
 import { EVENTS_MAX, EVENTS_SHARE } from '../state/moves.js';
 
 const jobData = { to: 'ada@example.com' };

@@ -17,6 +17,7 @@ import {
   stateWrite,
   Type,
 } from 'paxmesh/feature';
+import { PORTION, Removal } from '../state/codes.js';
 import { jobPage, jobWithId, queueList } from './queue-views.js';
 import {
   type AddedJob,
@@ -32,8 +33,6 @@ import {
 type Call = readonly [FastifyRequest, FastifyReply];
 type Command = readonly [name: string, queue: string, ...args: readonly unknown[]];
 
-/** Number of failed jobs that a command restarts or deletes. It accepts no higher one. */
-const PIECE = 1000;
 /** Accepts any Content-Type, as adding jobs does. */
 const receive: Receive = (body, _, budget) => smallJson(body, { 'content-type': 'application/json' }, budget);
 
@@ -48,7 +47,7 @@ const jobRoutes: FastifyPluginAsync = async (app) => {
   const changeAll = async (command: Command, countOf: (result: never) => number, ...call: Call): Promise<number> => {
     let count = 0;
     // A key identifies a single command, so only the first one gets it.
-    for (let [last, more] = [PIECE, {}]; last === PIECE; more = { idempotencyKey: null }) {
+    for (let [last, more] = [PORTION, {}]; last === PORTION; more = { idempotencyKey: null }) {
       last = countOf((await propose(command, ...call, more)) as never);
       count += last;
     }
@@ -93,7 +92,7 @@ const jobRoutes: FastifyPluginAsync = async (app) => {
     handler: async (request, reply) => {
       const { queue, ids = [], all = false } = request.body;
       if (all === ids.length > 0) throw invalidRequest('either list the jobs in ids, or send all: true');
-      const command = ['retryFinishedJobs', queue, 'failed', PIECE, null, all ? null : ids, true] as const;
+      const command = ['retryFinishedJobs', queue, 'failed', PORTION, null, all ? null : ids, true] as const;
       return { count: await (all ? changeAll(command, Number, request, reply) : propose(command, request, reply)) };
     },
   });
@@ -125,12 +124,12 @@ const jobRoutes: FastifyPluginAsync = async (app) => {
       const { queue, id, state } = request.query;
       if ((id === undefined) === (state === undefined)) throw invalidRequest('add either id or state=failed');
       if (id === undefined) {
-        const command = ['clean', queue, 'failed', Number.MAX_SAFE_INTEGER, PIECE, null, true] as const;
+        const command = ['clean', queue, 'failed', Number.MAX_SAFE_INTEGER, PORTION, null, true] as const;
         await changeAll(command, ([ids]: readonly [readonly string[]]) => ids.length, request, reply);
         return;
       }
       const result = await propose(['remove', queue, id, false, true], request, reply);
-      if (result === 0) throw new PaxmeshError('key-not-found', missing(queue, id));
+      if (result === Removal.NotRemoved) throw new PaxmeshError('key-not-found', missing(queue, id));
     },
   });
 

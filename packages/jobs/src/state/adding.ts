@@ -1,11 +1,12 @@
 // Adds jobs: once for each id, and according to their deduplication.
+
+import { Refusal } from './codes.js';
 import { adopt, notifyParent } from './families.js';
 import { type Job as JobOf, keyOf, type Origin } from './job.js';
 import { change, delay, emit, type Moment, move, route, workOf } from './moves.js';
 import type { NewJob } from './new-job.js';
 import { type Options, optionsOf } from './options.js';
 import type { Deduplication, Job, Queue } from './queue.js';
-import { Refusal } from './refusal.js';
 import { forget } from './removal.js';
 
 const UNTIMED = { endsAt: 0, endsAtNow: 0 } as const;

@@ -1,5 +1,15 @@
 // Checks the arguments of commands and queries, which any client can send. All checks come before any change.
-import { anyObject, BadCommand, type Check, checkJson, MalformedJson, matching, rule, textOf } from 'paxmesh/feature';
+import {
+  anyObject,
+  BadCommand,
+  type Check,
+  type Checks,
+  checkJson,
+  MalformedJson,
+  matching,
+  rule,
+  textOf,
+} from 'paxmesh/feature';
 
 const SHORT_MAX = 1024;
 
@@ -30,6 +40,21 @@ export const atLeastZero: Check<number> = (value, name) => {
   if (checked >= 0) return checked;
   throw new BadCommand(`${name} must not be negative`);
 };
+
+/** Returns null for every empty value, because BullMQ passes an empty string for an id that it doesn't have. */
+export const orNone = (check: Check<string>): Check<string | null> => {
+  return (value, name) => (value ? check(value, name) : null);
+};
+
+/** Returns a function that gives the items of a list the names of these checks, in their order. */
+export function byPosition<Named>(checks: Checks<Named>): (given: readonly unknown[]) => Named {
+  const names = Object.keys(checks) as (keyof Named & string)[];
+  return (given) => {
+    const named = {} as Named;
+    for (const [place, name] of names.entries()) named[name] = checks[name](given[place], name);
+    return named;
+  };
+}
 
 /** Returns the value or `max`, whichever is lower. */
 export const countUpTo = (max: number): Check<number> => {

@@ -2,6 +2,7 @@
 import { WrittenResult } from 'paxmesh/feature';
 import { NO_WORK, type Parent } from './job.js';
 import type { Job } from './queue.js';
+import type { Next } from './working.js';
 
 export class WrittenJob extends WrittenResult {
   readonly job: Job;
@@ -29,6 +30,22 @@ export class WrittenJob extends WrittenResult {
     text += member('deduplicationId', deduplicationId);
     if (parent !== null) text += `,"parent":${JSON.stringify(plain(parent))}`;
     return `${text}}`;
+  }
+}
+
+/** The answer to a worker that takes a job. */
+export class Taken extends WrittenResult {
+  readonly next: Next;
+
+  constructor(next: Next) {
+    super();
+    this.next = next;
+  }
+
+  json(): string {
+    const { job, limitedMs, dueAt } = this.next;
+    if (job === null) return `[null,"",${limitedMs},${dueAt}]`;
+    return `[${new WrittenJob(job).json()},${JSON.stringify(job.id)},0,0]`;
   }
 }
 

@@ -2,6 +2,7 @@
 import {
   BadCommand,
   type Check,
+  type Checks,
   flag,
   list,
   type Millis,
@@ -11,19 +12,21 @@ import {
   type SortedList,
   text,
 } from 'paxmesh/feature';
-import { id, key, number, queueKey } from './checks.js';
-import { Taken } from './commands.js';
+import { finishedState } from './arguments.js';
+import { byPosition, id, key, number, queueKey } from './checks.js';
+import { Ending, NO_RATE_LIMIT, Refusal } from './codes.js';
 import { isLocked, type Log, type State } from './job.js';
-import { WrittenJob } from './job-json.js';
+import { Taken, WrittenJob } from './job-json.js';
+import type { Moment } from './moves.js';
 import type { Job, Queue } from './queue.js';
 import { KINDS, type Queues } from './queues.js';
-import { Refusal } from './refusal.js';
-import { heldWith } from './working.js';
+import { heldWith, NO_JOB } from './working.js';
 
-type Answer = (queues: Queues, queue: Queue, timeMs: Millis) => unknown;
+type Asked = Pick<Moment, 'queues' | 'timeMs'>;
+type Answer = (queue: Queue, at: Asked) => unknown;
 
 /** The first of the requested rows. `total` is the size of the whole list. */
-interface Part<Row> {
+export interface Part<Row> {
   readonly total: number;
   readonly rows: readonly Row[];
 }
@@ -42,212 +45,166 @@ const states = list(
 );
 const kind = oneOf(KINDS);
 const position: Check<number> = (value, name) => Math.trunc(number(value, name));
+/** Both are included. Negative numbers count from the end, as in Redis. */
+const RANGE = { start: position, end: position };
 
-const QUESTIONS: Readonly<Record<string, (...given: readonly unknown[]) => Answer>> = {
+/** Checks the arguments of a question. Throws BadCommand. */
+type Read = (given: readonly unknown[]) => Answer;
+
+function question<Args>(checks: Checks<Args>, answer: (args: Args, queue: Queue, at: Asked) => unknown): Read {
+  const read = byPosition(checks);
+  return (given) => {
+    const args = read(given);
+    return (queue, at) => answer(args, queue, at);
+  };
+}
+
+const QUESTIONS = {
   /**
    * Returns when an idle worker can get a job, with 0 for now. Returns null if that is not before `before`, when the
    * worker looks again anyway. packages/jobs/src/http/queue-waits.ts makes sure that a new job wakes only one worker.
    */
-  ready: (before) => {
-    const comesBackAt = or(Number.POSITIVE_INFINITY, number)(before, 'before');
-    return (_, queue) => {
-      if (queue.ready > 0) return 0;
-      const dueAt = queue.isPaused ? undefined : queue.lines.delayed.first?.score;
-      return dueAt !== undefined && dueAt < comesBackAt ? dueAt : null;
-    };
-  },
+  ready: question({ before: or(Number.POSITIVE_INFINITY, number) }, ({ before }, queue) => {
+    if (queue.ready > 0) return 0;
+    const dueAt = queue.isPaused ? undefined : queue.lines.delayed.first?.score;
+    return dueAt !== undefined && dueAt < before ? dueAt : null;
+  }),
 
   /** Returns the job that was taken with this token, as the answer to a worker. */
-  taken: (token) => {
-    const known = text(token, 'token');
-    return (_, queue) => new Taken({ job: heldWith(queue, known) ?? null, limitedMs: 0, dueAt: 0 });
-  },
+  taken: question({ token: text }, ({ token }, queue) => new Taken({ ...NO_JOB, job: heldWith(queue, token) ?? null })),
 
   /** Returns whether an active job's worker has failed to renew its lock. */
-  hasStalled: () => (_, queue, timeMs) => {
-    const { first } = queue.locks;
-    return first !== undefined && !isLocked(first, timeMs);
-  },
+  hasStalled: question({}, (_, { locks: { first } }, { timeMs }) => first !== undefined && !isLocked(first, timeMs)),
 
   // Events
 
-  lastEvent: () => (_, queue) => queue.events.last,
-  events: (after) => {
-    const since = text(after, 'after');
-    return (_, queue) => {
-      const events = queue.events.after(since, EVENTS_MAX);
-      return events.length > 0 ? events : null;
-    };
-  },
+  lastEvent: question({}, (_, queue) => queue.events.last),
+
+  events: question({ after: text }, ({ after }, queue) => {
+    const events = queue.events.after(after, EVENTS_MAX);
+    return events.length > 0 ? events : null;
+  }),
 
   // Jobs
 
-  job: (jobId) => {
-    const known = id(jobId, 'id');
-    return (_, queue) => writtenOf(queue.jobs.get(known));
-  },
+  job: question({ id }, ({ id }, queue) => writtenOf(queue.jobs.get(id))),
 
   /** Returns the name and the result of each finished step, as JSON text. */
-  steps: (jobId) => {
-    const known = id(jobId, 'id');
-    return (_, queue) => {
-      const rows: string[] = [];
-      for (let each = queue.jobs.get(known)?.work?.steps ?? null; each !== null; each = each.before)
-        rows.push(each.row);
-      return rows;
-    };
-  },
+  steps: question({ id }, ({ id }, queue) => {
+    const rows: string[] = [];
+    for (let each = queue.jobs.get(id)?.work?.steps ?? null; each !== null; each = each.before) rows.push(each.row);
+    return rows;
+  }),
 
-  state: (jobId) => {
-    const known = id(jobId, 'id');
-    return (_, queue) => stateOf(queue.jobs.get(known));
-  },
+  state: question({ id }, ({ id }, queue) => stateOf(queue.jobs.get(id))),
 
-  isFinished: (jobId) => {
-    const known = id(jobId, 'id');
-    return (_, queue) => {
-      const job = queue.jobs.get(known);
-      if (job === undefined) return [Refusal.JobNotExist, `Missing key for job ${queue.key}:${known}. isFinished`];
-      if (job.state === 'completed') return [1, job.work?.returnvalue];
-      return job.state === 'failed' ? [2, job.work?.failedReason] : [0];
-    };
-  },
+  isFinished: question({ id }, ({ id }, queue) => {
+    const job = queue.jobs.get(id);
+    if (job === undefined) return [Refusal.JobNotExist, `Missing key for job ${queue.key}:${id}. isFinished`];
+    if (job.state === 'completed') return [Ending.Completed, job.work?.returnvalue];
+    return job.state === 'failed' ? [Ending.Failed, job.work?.failedReason] : [Ending.NotYet];
+  }),
 
-  counts: (names, dueBefore) => {
-    const [asked, before] = [states(names, 'states'), or(null, number)(dueBefore, 'before')];
-    return (_, queue) =>
-      asked.map((state) => {
-        if (state === 'delayed' && before) return queue.lines.delayed.countBefore(({ score }) => score - before);
-        return linesOf(queue, state).reduce((sum, { size }) => sum + size, 0);
-      });
-  },
+  /** With `before`, only counts the delayed jobs that are due by then. */
+  counts: question({ states, before: or(null, number) }, ({ states, before }, queue) => {
+    return states.map((state) => {
+      if (state === 'delayed' && before) return queue.lines.delayed.countBefore(({ score }) => score - before);
+      return linesOf(queue, state).reduce((sum, { size }) => sum + size, 0);
+    });
+  }),
 
-  countsPerPriority: (priorities) => {
-    const asked = list(number, NAMES_MAX)(priorities, 'priorities');
-    return (_, { lines }) =>
-      asked.map((priority) => {
-        if (priority === 0) return lines.wait.size;
-        const countBelow = (end: number) => lines.prioritized.countBefore(({ score }) => score - end);
-        return countBelow(priority + 1) - countBelow(priority);
-      });
-  },
+  countsPerPriority: question({ priorities: list(number, NAMES_MAX) }, ({ priorities }, { lines }) => {
+    const countBelow = (end: number) => lines.prioritized.countBefore(({ score }) => score - end);
+    return priorities.map((each) => (each === 0 ? lines.wait.size : countBelow(each + 1) - countBelow(each)));
+  }),
 
   /** Returns the ids of the jobs in some states. */
-  range: (names, start, end, isAscending) => {
-    const asked = states(names, 'states');
-    const [from, to, ascending] = [position(start, 'start'), position(end, 'end'), flag(isAscending, 'ascending')];
-    return (_, queue) =>
-      asked.map((state): Part<string> => {
-        const lines = linesOf(queue, state);
-        const total = lines.reduce((sum, { size }) => sum + size, 0);
-        const ids = rangeOf(lines, from, to, ascending).map(({ id: each }) => each);
-        return partOf(total, ids, ({ length }) => length);
-      });
-  },
+  range: question({ states, ...RANGE, ascending: flag }, ({ states, start, end, ascending }, queue) => {
+    return states.map((state): Part<string> => {
+      const lines = linesOf(queue, state);
+      const total = lines.reduce((sum, { size }) => sum + size, 0);
+      const ids = rangeOf(lines, start, end, ascending).map((job) => job.id);
+      return partOf(total, ids, ({ length }) => length);
+    });
+  }),
 
-  logs: (jobId, start, end, isAscending) => {
-    const known = id(jobId, 'id');
-    const [from, to, ascending] = [position(start, 'start'), position(end, 'end'), flag(isAscending, 'ascending')];
-    return (_, queue) => {
-      const { log = null, logCount = 0 } = queue.jobs.get(known)?.work ?? {};
-      const first = Math.max(from < 0 ? logCount + from : from, 0);
-      const last = Math.min(to < 0 ? logCount + to : to, logCount - 1, first + PAGE - 1);
-      const [oldest, newest] = ascending ? [first, last] : [logCount - 1 - last, logCount - 1 - first];
-      const rows = rowsOf(log, logCount, oldest, newest);
-      return partOf(logCount, ascending ? rows : rows.reverse(), ({ length }) => length);
-    };
-  },
+  logs: question({ id, ...RANGE, ascending: flag }, ({ id, start, end, ascending }, queue) => {
+    const { log = null, logCount = 0 } = queue.jobs.get(id)?.work ?? {};
+    const first = Math.max(start < 0 ? logCount + start : start, 0);
+    const last = Math.min(end < 0 ? logCount + end : end, logCount - 1, first + PAGE - 1);
+    const [oldest, newest] = ascending ? [first, last] : [logCount - 1 - last, logCount - 1 - first];
+    const rows = rowsOf(log, logCount, oldest, newest);
+    return partOf(logCount, ascending ? rows : rows.reverse(), ({ length }) => length);
+  }),
 
   // Flows
 
-  childCounts: (jobId, kinds) => {
-    const [known, asked] = [id(jobId, 'id'), list(kind, NAMES_MAX)(kinds, 'kinds')];
-    return (queues, queue) => {
-      const job = queue.jobs.get(known);
-      return asked.map((each) => (job === undefined ? 0 : queues.childrenOf(job, each).size));
-    };
-  },
+  childCounts: question({ id, kinds: list(kind, NAMES_MAX) }, ({ id, kinds }, queue, { queues }) => {
+    const job = queue.jobs.get(id);
+    return kinds.map((each) => (job === undefined ? 0 : queues.childrenOf(job, each).size));
+  }),
 
   /** Returns each child with its result, or with the reason why it failed. */
-  children: (jobId, of, start, end) => {
-    const [known, asked] = [id(jobId, 'id'), kind(of, 'kind')];
-    const [from, to] = [position(start, 'start'), position(end, 'end')];
-    return (queues, queue) => {
-      const job = queue.jobs.get(known);
-      if (job === undefined) return { total: 0, rows: [] };
-      const children = queues.childrenOf(job, asked);
-      const rows = children.range(from, to).slice(0, PAGE);
-      const { rows: some, total } = partOf(children.size, rows, (child) => child.key.length + child.value.length);
-      return { total, rows: some.map(({ key: each, value }) => [each, value]) };
-    };
-  },
+  children: question({ id, kind, ...RANGE }, ({ id, kind, start, end }, queue, { queues }) => {
+    const job = queue.jobs.get(id);
+    if (job === undefined) return { total: 0, rows: [] };
+    const children = queues.childrenOf(job, kind);
+    const page = children.range(start, end).slice(0, PAGE);
+    const { total, rows } = partOf(children.size, page, (child) => child.key.length + child.value.length);
+    return { total, rows: rows.map((child) => [child.key, child.value]) };
+  }),
 
-  jobsOf: (keys) => {
-    const asked = list(key, PAGE)(keys, 'keys');
-    return (queues) => {
-      const jobs = asked.map((each) => queues.find(each));
-      const { total, rows } = partOf(jobs.length, jobs, (job) =>
-        job === undefined ? 0 : job.data.length + (job.work?.returnvalue?.length ?? 0),
-      );
-      return { total, rows: rows.map(writtenOf) };
-    };
-  },
+  jobsOf: question({ keys: list(key, PAGE) }, ({ keys }, _, { queues }) => {
+    const jobs = keys.map((each) => queues.find(each));
+    const { total, rows } = partOf(jobs.length, jobs, (job) =>
+      job === undefined ? 0 : job.data.length + (job.work?.returnvalue?.length ?? 0),
+    );
+    return { total, rows: rows.map(writtenOf) };
+  }),
 
   // The queue
 
-  meta: () => (_, queue) => Object.fromEntries(queue.head.meta),
-  isMaxed: () => (_, queue) => queue.isMaxed,
+  meta: question({}, (_, queue) => Object.fromEntries(queue.head.meta)),
+  isMaxed: question({}, (_, queue) => queue.isMaxed),
 
-  /** Like Redis, returns -2 if there is no limit. */
-  rateLimitTtl: (max) => {
-    const given = or(null, number)(max, 'max');
-    return (_, queue, timeMs) => {
-      const known = given ?? queue.limitOf('max');
-      if (known) return queue.limitedMs(known, timeMs);
-      const leftMs = (queue.head.limiter?.endsAt ?? 0) - timeMs;
-      return leftMs > 0 ? leftMs : -2;
-    };
-  },
+  rateLimitTtl: question({ max: or(null, number) }, ({ max }, queue, { timeMs }) => {
+    const limit = max ?? queue.limitOf('max');
+    if (limit) return queue.limitedMs(limit, timeMs);
+    const leftMs = (queue.head.limiter?.endsAt ?? 0) - timeMs;
+    return leftMs > 0 ? leftMs : NO_RATE_LIMIT;
+  }),
 
-  deduplicationJob: (deduplicationId) => {
-    const known = id(deduplicationId, 'id');
-    return (_, queue, timeMs) => {
-      const held = queue.deduplications.get(known);
-      return held === undefined || (held.endsAt > 0 && held.endsAt <= timeMs) ? null : held.jobId;
-    };
-  },
+  deduplicationJob: question({ id }, ({ id }, queue, { timeMs }) => {
+    const held = queue.deduplications.get(id);
+    return held === undefined || (held.endsAt > 0 && held.endsAt <= timeMs) ? null : held.jobId;
+  }),
 
-  metrics: (type, start, end) => {
-    const asked = oneOf(['completed', 'failed'])(type, 'type');
-    const [from, to] = [position(start, 'start'), position(end, 'end')];
-    return (_, queue) => {
-      const { count = 0, minuteMs = 0, countBefore = 0, points = [] } = queue.head.metrics[asked] ?? {};
-      const shown = points.slice(from, to < 0 ? points.length + to + 1 : to + 1);
-      return [[count, minuteMs, countBefore].map(String), shown.map(String), points.length];
-    };
-  },
+  metrics: question({ type: finishedState, ...RANGE }, ({ type, start, end }, queue) => {
+    const { count = 0, minuteMs = 0, countBefore = 0, points = [] } = queue.head.metrics[type] ?? {};
+    const shown = points.slice(start, end < 0 ? points.length + end + 1 : end + 1);
+    return [[count, minuteMs, countBefore].map(String), shown.map(String), points.length];
+  }),
 
   // Job schedulers
 
-  scheduler: (schedulerId) => {
-    const known = id(schedulerId, 'id');
-    return (_, queue) => {
-      const scheduler = queue.schedulers.get(known);
-      if (scheduler === undefined) return null;
-      const { fields, count, nextMillis } = scheduler;
-      // BullMQ stores the count as `ic`.
-      return { fields: { ...Object.fromEntries(fields), ic: String(count) }, nextMillis };
-    };
-  },
+  scheduler: question({ id }, ({ id }, queue) => {
+    const scheduler = queue.schedulers.get(id);
+    if (scheduler === undefined) return null;
+    const { fields, count, nextMillis } = scheduler;
+    // BullMQ stores the count as `ic`.
+    return { fields: { ...Object.fromEntries(fields), ic: String(count) }, nextMillis };
+  }),
 
-  schedulerCount: () => (_, queue) => queue.schedulers.size,
+  schedulerCount: question({}, (_, queue) => queue.schedulers.size),
 
-  schedulers: (start, end, isAscending) => {
-    const [from, to, ascending] = [position(start, 'start'), position(end, 'end'), flag(isAscending, 'ascending')];
-    return (_, queue) =>
-      rangeOf([queue.schedulerTimes], from, to, ascending).map(({ id: each, nextMillis }) => [each, nextMillis]);
-  },
-};
+  schedulers: question({ ...RANGE, ascending: flag }, ({ start, end, ascending }, queue) => {
+    return rangeOf([queue.schedulerTimes], start, end, ascending).map(({ id, nextMillis }) => [id, nextMillis]);
+  }),
+} satisfies Record<string, Read>;
+
+export type QuestionName = keyof typeof QUESTIONS;
+
+const READS: ReadonlyMap<unknown, Read> = new Map(Object.entries(QUESTIONS));
 
 function writtenOf(job: Job | undefined): WrittenJob | null {
   return job === undefined ? null : new WrittenJob(job);
@@ -311,11 +268,11 @@ function rowsOf(log: Log | null, shown: number, oldest: number, newest: number):
 export function answer(queues: Queues, query: string, timeMs: Millis): unknown {
   const given: unknown = parsed(query);
   if (!Array.isArray(given)) throw new BadCommand('a query is [name, queue, …]');
-  const [name, queue, ...others] = given as unknown[];
-  if (typeof name !== 'string' || !Object.hasOwn(QUESTIONS, name)) throw new BadCommand('unknown query');
+  const [name, queue, ...args]: readonly unknown[] = given;
+  const read = READS.get(name);
+  if (read === undefined) throw new BadCommand('unknown query');
   const asked = queueKey(queue, 'queue');
-  const read = QUESTIONS[name] as (...given: readonly unknown[]) => Answer;
-  return read(...others)(queues, queues.get(asked) ?? queues.empty(asked), timeMs);
+  return read(args)(queues.get(asked) ?? queues.empty(asked), { queues, timeMs });
 }
 
 function parsed(query: string): unknown {

@@ -1,10 +1,10 @@
 // Job schedulers. Each has one upcoming job, and the worker that takes it adds the next one.
 import { store } from './adding.js';
+import { Refusal } from './codes.js';
 import { isFinished } from './job.js';
 import { emit, type Moment } from './moves.js';
 import { optionsOf, withMembers } from './options.js';
-import type { Queue, Scheduler } from './queue.js';
-import { Refusal } from './refusal.js';
+import type { Job, Queue, Scheduler } from './queue.js';
 import { forget } from './removal.js';
 
 export interface Rule {
@@ -24,6 +24,12 @@ export interface Template {
 }
 
 const SLOTS_MAX = 32;
+
+/** Returns whether a scheduler continues from this job. Without it, there would be no next one. */
+export function isScheduled({ queue, id: jobId, origin }: Job): boolean {
+  const scheduler = queue.schedulers.get(origin?.repeatJobKey ?? '');
+  return scheduler?.jobId === jobId;
+}
 
 /** `opts` is the JSON text of the next job's options. Returns the job's id and delay, or a refusal. */
 export function putScheduler(

@@ -1,16 +1,16 @@
 // What BullMQ workers do: take jobs, and report their results.
 import type { Millis } from 'paxmesh/feature';
 import { endDeduplication } from './adding.js';
+import { NO_LOCK, PORTION, Refusal } from './codes.js';
 import { notifyParent } from './families.js';
 import { changed, type Finished, isLocked, type Work } from './job.js';
 import { change, delay, emit, type Moment, move, promoteDue, releaseNext, route, workOf } from './moves.js';
 import { type Keep, withMembers } from './options.js';
 import { type Job, type Metrics, type Queue, STALLED_CHECK_MS } from './queue.js';
-import { Refusal } from './refusal.js';
 import { forget } from './removal.js';
 
 export interface Taker {
-  /** `0` means that it takes no lock. */
+  /** Can be NO_LOCK. */
   readonly token: string;
   readonly name: string | null;
   readonly lockDuration: Millis;
@@ -26,14 +26,12 @@ export interface Next {
   readonly dueAt: number;
 }
 
-const NOTHING: Next = { job: null, limitedMs: 0, dueAt: 0 };
+export const NO_JOB: Next = { job: null, limitedMs: 0, dueAt: 0 };
 const MINUTE_MS = 60_000;
 /** Clocks of servers that are in order differ by less. */
 const CLOCK_DIFFERENCE_MS = 10_000;
 /** Maximum number of old jobs to remove when a job finishes. */
 const TRIMMED_MAX = 1000;
-/** Maximum number of stalled jobs that one command takes back. */
-const STALLED_MAX = 1000;
 
 /** Returns null if there is no job at all, not even a delayed one. */
 export function takeNext(at: Moment, queue: Queue, taker: Taker): Next | null {
@@ -41,17 +39,17 @@ export function takeNext(at: Moment, queue: Queue, taker: Taker): Next | null {
   promoteDue(at, queue);
   const max = queue.limitOf('max') ?? taker.limiter?.max ?? null;
   const limitedMs = queue.limitedMs(max, at.timeMs);
-  if (limitedMs > 0) return { ...NOTHING, limitedMs };
-  if (queue.isPaused || queue.isMaxed) return NOTHING;
+  if (limitedMs > 0) return { ...NO_JOB, limitedMs };
+  if (queue.isPaused || queue.isMaxed) return NO_JOB;
   const job = lines.wait.first ?? lines.prioritized.first;
   if (job === undefined) {
     const { first } = lines.delayed;
-    return first === undefined ? null : { ...NOTHING, dueAt: first.score };
+    return first === undefined ? null : { ...NO_JOB, dueAt: first.score };
   }
   if (max !== null && workOf(job).deferredFailure === null) {
     queue.countStart(at.timeMs, taker.limiter?.duration ?? queue.limitOf('duration') ?? 0);
   }
-  return { ...NOTHING, job: begin(at, byClockOf(at, job), taker) };
+  return { ...NO_JOB, job: begin(at, byClockOf(at, job), taker) };
 }
 
 /**
@@ -70,7 +68,7 @@ function begin(at: Moment, job: Job, { token, lockDuration, name, stalledMax }: 
     work: {
       ...work,
       token,
-      lockedUntil: token === '0' ? 0 : at.timeMs + lockDuration,
+      lockedUntil: token === NO_LOCK ? 0 : at.timeMs + lockDuration,
       process: at.process,
       stalledMax,
       processedOn: at.now,
@@ -87,7 +85,7 @@ function begin(at: Moment, job: Job, { token, lockDuration, name, stalledMax }: 
 export function heldBy(queue: Queue, id: string, token: string, timeMs: Millis): Job | number {
   const job = queue.jobs.get(id);
   if (job === undefined) return Refusal.JobNotExist;
-  if (token !== '0') {
+  if (token !== NO_LOCK) {
     if (!isLocked(job, timeMs)) return Refusal.JobLockNotExist;
     if (workOf(job).token !== token) return Refusal.JobLockMismatch;
   }
@@ -224,7 +222,7 @@ export function recoverStalled(
   isOver = () => false,
 ): string[] {
   const ids: string[] = [];
-  while (ids.length < STALLED_MAX && !isOver()) {
+  while (ids.length < PORTION && !isOver()) {
     const job = queue.locks.first;
     if (job === undefined || isLocked(job, timeMs)) break;
     takeBack(at, job, stalledMax);
