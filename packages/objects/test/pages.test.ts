@@ -3,7 +3,7 @@
 // needs: chromium
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, test } from 'node:test';
 import compression from 'compression';
@@ -36,6 +36,18 @@ import { live } from '/live/drinks';
 live((drinks) => { document.querySelector('pre').textContent = JSON.stringify(drinks); });
 </script>`;
 
+/** Gives the server a node, and opens a browser. Both are closed after the test. */
+async function serve(server: Server) {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const node = await attach(server, { node: 'a', members: `a=${url}`, store: 'memory:', allowUnsafeStore: true });
+  after(() => node.close());
+  await node.whenReady();
+  const browser = await openBrowser();
+  after(() => browser.close());
+  return { browser, url };
+}
+
 test('many tabs show a seat as soon as one of them has booked it', async () => {
   const seats = shared<Record<string, string>>('seats', {});
   const show = live(seats);
@@ -48,13 +60,7 @@ test('many tabs show a seat as soon as one of them has booked it', async () => {
       response.end();
     } else response.setHeader('content-type', 'text/html').end(PAGE);
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const node = await attach(server, { node: 'a', members: `a=${url}`, store: 'memory:', allowUnsafeStore: true });
-  after(() => node.close());
-  await node.whenReady();
-  const browser = await openBrowser();
-  after(() => browser.close());
+  const { browser, url } = await serve(server);
   const first = await openTab(browser, url);
   const pages = [first.page];
   while (pages.length < TABS) {
@@ -74,14 +80,7 @@ test('a page gets events through middleware that compresses responses if it cann
   const drinks = shared<Record<string, number>>('drinks', { tea: 1 });
   const app = express().use(compression()).get('/live/drinks', live(drinks));
   app.get('/', (_request, response) => void response.type('html').send(WITHOUT_SOCKETS));
-  const server = createServer(app);
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const node = await attach(server, { node: 'a', members: `a=${url}`, store: 'memory:', allowUnsafeStore: true });
-  after(() => node.close());
-  await node.whenReady();
-  const browser = await openBrowser();
-  after(() => browser.close());
+  const { browser, url } = await serve(createServer(app));
   const tab = await openTab(browser, url);
   await tab.page.locator('pre').filter({ hasText: '{"tea":1}' }).waitFor();
   await update(() => {
