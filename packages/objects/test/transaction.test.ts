@@ -31,7 +31,7 @@ class Store implements ObjectSource {
   readonly store = new TableState(FEATURES);
   readonly objects = sharedIn(this.store);
   #instance = 0;
-  readonly version = 0;
+  readonly readVersion = () => 0;
   transaction: Transaction | null = null;
   /** The shared object. */
   readonly s: Any = define('s', {}, () => this);

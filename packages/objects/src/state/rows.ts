@@ -67,8 +67,8 @@ export function memberOf(container: Container, name: string): Json | undefined {
 }
 
 /** `__proto__` is an ordinary name here. */
-export function setOwn(members: object, name: string, value: unknown): void {
-  if (name !== '__proto__') (members as Record<string, unknown>)[name] = value;
+export function setOwn(members: object, name: string | symbol, value: unknown): void {
+  if (name !== '__proto__') (members as Record<string | symbol, unknown>)[name] = value;
   else Object.defineProperty(members, name, { value, writable: true, enumerable: true, configurable: true });
 }
 

@@ -4,11 +4,35 @@ import { type Json, type Members, setOwn } from '../state/rows.js';
 
 export const ABSENT = Symbol('absent');
 
-export class ObjectDraft {
+/** A part, or an object of the app, that the running function has assigned. It gets into the state when the function ends. */
+export class Assigned {
+  readonly value: object;
+
+  constructor(value: object) {
+    this.value = value;
+  }
+}
+
+/** A member or element as the running function sees it. Undefined: an empty place, while an array is changed. */
+export type Drafted = Json | Assigned | undefined;
+
+export interface Draft<Self> {
+  /** Calls a function with each value that was set here, and replaces it with what that returns. */
+  replace(next: (value: Drafted, at: string | number) => Json): void;
+  /** Adds these changes to those below, and returns them. */
+  merge(): Self;
+}
+
+export type AnyDraft = Draft<AnyDraft>;
+
+/** A value, or ABSENT for a member that was deleted. */
+export type Member = Json | Assigned | typeof ABSENT;
+
+export class ObjectDraft implements Draft<ObjectDraft> {
   readonly #base: Members;
   readonly below: ObjectDraft | null;
   /** Members in the order in which they were added. */
-  readonly changed = new Map<string, unknown>();
+  readonly changed = new Map<string, Member>();
   /** Members that were deleted. If they are added again, they come last. */
   readonly moved = new Set<string>();
 
@@ -18,12 +42,12 @@ export class ObjectDraft {
   }
 
   /** Returns undefined if the member is as in the state. */
-  get(name: string): unknown {
+  get(name: string): Member | undefined {
     const value = this.changed.get(name);
     return value === undefined ? this.below?.get(name) : value;
   }
 
-  set(name: string, value: unknown): void {
+  set(name: string, value: Member): void {
     if (value === ABSENT) this.moved.add(name);
     else if (this.changed.get(name) === ABSENT) this.changed.delete(name);
     this.changed.set(name, value);
@@ -38,12 +62,10 @@ export class ObjectDraft {
     return Object.keys(order);
   }
 
-  /** Calls a function with each value that was set here, and replaces it with what that returns. */
-  replace(next: (value: unknown, name: string) => unknown): void {
+  replace(next: (value: Drafted, name: string) => Json): void {
     for (const [name, value] of this.changed) if (value !== ABSENT) this.changed.set(name, next(value, name));
   }
 
-  /** Adds these changes to those below, and returns them. */
   merge(): ObjectDraft {
     const { below } = this;
     if (below === null) return this;
@@ -53,13 +75,13 @@ export class ObjectDraft {
   }
 }
 
-export class ListDraft {
+export class ListDraft implements Draft<ListDraft> {
   readonly #base: readonly Json[];
   readonly below: ListDraft | null;
   /** Number of elements at the beginning that are those below, except for the changed ones. */
   kept: number;
-  readonly changed = new Map<number, unknown>();
-  rest: unknown[] = [];
+  readonly changed = new Map<number, Drafted>();
+  rest: Drafted[] = [];
 
   constructor(base: readonly Json[], below: ListDraft | null) {
     this.#base = base;
@@ -77,7 +99,7 @@ export class ListDraft {
   }
 
   /** Returns undefined if the place is empty. */
-  get(place: number): unknown {
+  get(place: number): Drafted {
     if (place >= this.kept) return this.rest[place - this.kept];
     if (this.changed.has(place)) return this.changed.get(place);
     return this.below === null ? this.#base[place] : this.below.get(place);
@@ -88,27 +110,26 @@ export class ListDraft {
     return place < this.kept && !this.changed.has(place) && (this.below?.isAsStored(place) ?? true);
   }
 
-  set(place: number, value: unknown): void {
+  set(place: number, value: Drafted): void {
     if (place < this.kept) this.changed.set(place, value);
     else this.rest[place - this.kept] = value;
   }
 
   /** Returns a copy of all elements. */
-  values(): unknown[] {
-    const values: unknown[] = (this.below?.values() ?? this.#base).slice(0, this.kept);
+  values(): Drafted[] {
+    const values: Drafted[] = (this.below?.values() ?? this.#base).slice(0, this.kept);
     for (const [place, value] of this.changed) if (place < this.kept) values[place] = value;
     return this.rest.length === 0 ? values : values.concat(this.rest);
   }
 
   /** Returns all elements in an array that can be changed. */
-  all(): unknown[] {
+  all(): Drafted[] {
     if (this.kept > 0) this.rest = this.values();
     this.kept = 0;
     return this.rest;
   }
 
-  /** See ObjectDraft. */
-  replace(next: (value: unknown, place: number) => unknown): void {
+  replace(next: (value: Drafted, place: number) => Json): void {
     for (const [place, value] of this.changed) {
       if (place < this.kept) this.changed.set(place, next(value, place));
       else this.changed.delete(place);

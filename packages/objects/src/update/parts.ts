@@ -7,19 +7,26 @@ import { defaultsOf, newNames } from './defaults.js';
 export type Container = Json[] | Members;
 
 /** A part as the running function sees it. */
-export interface View extends Required<Pick<ProxyHandler<object>, 'set' | 'deleteProperty' | 'has' | 'ownKeys'>> {
+export interface View {
   get(name: string | symbol): unknown;
+  has(name: string | symbol): boolean;
+  set(name: string | symbol, value: unknown): void;
+  /** Returns false if the member cannot be deleted. */
+  delete(name: string | symbol): boolean;
+  /** For an array, they include `length`. */
+  names(): string[];
   /** Returns a copy. */
   json(): Json;
-  search(method: SearchMethod, value: unknown, from: readonly number[]): unknown;
+  /** Only for arrays. */
+  search?(method: SearchMethod, value: unknown, from: readonly number[]): unknown;
 }
 
 /** Where the objects of a group are read. */
 export interface ObjectSource {
   /** The running functions of an update, or null. */
   readonly transaction: { see(location: Location): View | null; change(location: Location): View } | null;
-  /** Another number if the whole state was replaced. */
-  readonly version: number;
+  /** Called for each read inside a shared object. Returns another number if the whole state was replaced. */
+  readVersion(): number;
   /** Returns all objects, which must not be changed. Throws if the one with this name is not known yet. */
   root(name: string): Members;
   /** Returns a view for reading outside of `update`. */
@@ -208,7 +215,7 @@ export abstract class Part implements ProxyHandler<object> {
     return (value, ...from) => {
       const { location } = this;
       const view = this.view(location);
-      if (view !== null) return view.search(method, value, from);
+      if (view?.search !== undefined) return view.search(method, value, from);
       const list = location.contents as Json[];
       if (!isContainer(value)) return list[method](value as Json, ...from);
       const copied = copiesOf(value).map(({ contents }) => contents);
@@ -216,10 +223,11 @@ export abstract class Part implements ProxyHandler<object> {
     };
   }
 
-  set(target: object, name: string | symbol, value: unknown, receiver: unknown): boolean {
+  set(_target: object, name: string | symbol, value: unknown, receiver: unknown): boolean {
     // An object that has this one as its prototype gets a member of its own.
     if (receiver !== this.proxy) return Reflect.set({}, name, value, receiver);
-    return this.#changing(name).set(target, name, value, receiver);
+    this.#changing(name).set(name, value);
+    return true;
   }
 
   defineProperty(target: object, name: string | symbol, { value, get, set }: PropertyDescriptor): boolean {
@@ -227,30 +235,30 @@ export abstract class Part implements ProxyHandler<object> {
     return this.set(target, name, value, this.proxy);
   }
 
-  deleteProperty(target: object, name: string | symbol): boolean {
-    return this.#changing(name).deleteProperty(target, name);
+  deleteProperty(_target: object, name: string | symbol): boolean {
+    return this.#changing(name).delete(name);
   }
 
   has(target: object, name: string | symbol): boolean {
     if (Array.isArray(target) && Reflect.has(target, name)) return true;
-    return this.#hasOwn(target, name);
+    return this.#hasOwn(name);
   }
 
-  #hasOwn(target: object, name: string | symbol): boolean {
+  #hasOwn(name: string | symbol): boolean {
     const { location } = this;
-    return this.view(location)?.has(target, name) ?? Object.hasOwn(location.contents, name);
+    return this.view(location)?.has(name) ?? Object.hasOwn(location.contents, name);
   }
 
-  ownKeys(target: object): ArrayLike<string | symbol> {
+  ownKeys(): ArrayLike<string | symbol> {
     const { location } = this;
-    return this.view(location)?.ownKeys(target) ?? Reflect.ownKeys(location.contents);
+    return this.view(location)?.names() ?? Reflect.ownKeys(location.contents);
   }
 
   getOwnPropertyDescriptor(target: object, name: string | symbol): PropertyDescriptor | undefined {
     if (name === 'length' && target === LIST) {
       return { value: this.get(target, name), writable: true, enumerable: false, configurable: false };
     }
-    return this.#hasOwn(target, name) ? PRESENT : undefined;
+    return this.#hasOwn(name) ? PRESENT : undefined;
   }
 
   getPrototypeOf(target: object): object | null {
@@ -276,11 +284,11 @@ export class MemberPart extends Part {
     super();
     this.proxy = this.newProxy(location.contents);
     this.#location = location;
-    this.#version = location.source.version;
+    this.#version = location.source.readVersion();
   }
 
   override get location(): Location {
-    const { version } = this.#location.source;
+    const version = this.#location.source.readVersion();
     if (version !== this.#version) {
       this.#version = version;
       this.#location.now();

@@ -6,7 +6,7 @@ import { isContainer, type Json, type Members, memberOf, nameAt, setOwn } from '
 import type { Change } from '../state/update-command.js';
 import { defaultsOf } from './defaults.js';
 import { differences } from './differences.js';
-import { ABSENT } from './drafts.js';
+import { ABSENT, Assigned } from './drafts.js';
 import { isPlain, jsonOf, type Storing } from './json.js';
 import {
   type Container,
@@ -23,7 +23,7 @@ import {
   searchIn,
   type View,
 } from './parts.js';
-import { Assigned, ListView, ObjectView, OwnView, type PartView } from './views.js';
+import { ListView, ObjectView, OwnView, type PartView } from './views.js';
 
 const RESULT_DEPTH_MAX = 10;
 
@@ -97,7 +97,8 @@ export class Transaction {
     }
     // The shared object around a part may have been stored since.
     const seen = outer === null ? (location.now() as Location) : location;
-    const view = Array.isArray(contents) ? new ListView(this, seen) : new ObjectView(this, seen);
+    const base = seen.contents;
+    const view = Array.isArray(base) ? new ListView(this, seen, base) : new ObjectView(this, seen, base);
     if (outer === null) this.#objects.set(name, view);
     else this.#views.set(contents, view);
     return view;
@@ -265,7 +266,7 @@ export class Transaction {
       objects.add(view);
     }
     for (const view of objects) this.#collectObject(view, changes);
-    for (const view of this.#changed) if (view.outer !== null && view.stays) this.#collect(view, changes);
+    for (const view of this.#changed) if (view.outer !== null && view.stays()) this.#collect(view, changes);
     return changes;
   }
 
@@ -283,11 +284,12 @@ export class Transaction {
   }
 
   #collect(view: PartView, changes: Change[]): void {
-    const values = new Set(view.rows.values());
-    for (const [name, value] of view.rows) {
+    const rows = view.rows();
+    const values = new Set<unknown>(rows.values());
+    for (const [name, value] of rows) {
       const place = memberPath(view.path as Path, name);
       const stored = memberOf(view.base, name);
-      const next = value === ABSENT ? undefined : this.built(value as Json);
+      const next = value === ABSENT ? undefined : this.built(value);
       if (next === undefined) {
         if (stored !== undefined) changes.push([place]);
         else this.reads.add(place);

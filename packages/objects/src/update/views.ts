@@ -3,7 +3,7 @@ import { allPath, memberPath, namesPath, type Path } from '../state/paths.js';
 import { isContainer, type Json, type Members, memberOf, nameAt, placeOf, setOwn } from '../state/rows.js';
 import { defaultsOf } from './defaults.js';
 import { rowsBetween } from './differences.js';
-import { ABSENT, ListDraft, ObjectDraft } from './drafts.js';
+import { ABSENT, type AnyDraft, Assigned, type Draft, type Drafted, ListDraft, ObjectDraft } from './drafts.js';
 import { jsonOf } from './json.js';
 import {
   type Container,
@@ -37,14 +37,11 @@ const READS_MAX = 1000;
 /** The same for live views, which run for each visitor, and take a third longer with notes of each member. */
 const VIEW_READS_MAX = 100;
 
-/** A part, or an object of the app, that the running function has assigned. It gets into the state when the function ends. */
-export class Assigned {
-  readonly value: object;
+const PLACE = /^(?:0|[1-9][0-9]*)$/;
+const NO_GAPS = 'arrays in shared objects have no empty places; use push or splice';
 
-  constructor(value: object) {
-    this.value = value;
-  }
-}
+/** The new value of a member, or ABSENT if it was deleted. */
+type Row = Json | typeof ABSENT;
 
 /**
  * An object of the app that the running function has assigned. Changes through the state reach it, because the function can
@@ -55,7 +52,7 @@ export class OwnView implements View {
   readonly own: Container;
   readonly #transaction: Transaction;
   /** Its members before these changes. */
-  readonly #former = new Map<string, unknown>();
+  readonly #former = new Map<string | symbol, unknown>();
 
   constructor(transaction: Transaction, location: Location) {
     this.part = new MemberPart(location);
@@ -65,25 +62,24 @@ export class OwnView implements View {
 
   get(name: string | symbol): unknown {
     if (typeof name === 'symbol' || !Object.hasOwn(this.own, name)) return undefined;
-    return this.#transaction.shown((this.own as Members)[name], this.part.location, name);
+    return this.#transaction.shown(Reflect.get(this.own, name), this.part.location, name);
   }
 
-  set(_target: object, name: string | symbol, value: unknown): boolean {
+  set(name: string | symbol, value: unknown): void {
     this.#keep(name);
-    setOwn(this.own, name as string, this.#transaction.original(value));
-    return true;
+    setOwn(this.own, name, this.#transaction.original(value));
   }
 
-  deleteProperty(_target: object, name: string | symbol): boolean {
+  delete(name: string | symbol): boolean {
     this.#keep(name);
     return Reflect.deleteProperty(this.own, name);
   }
 
-  has(_target: object, name: string | symbol): boolean {
+  has(name: string | symbol): boolean {
     return Object.hasOwn(this.own, name);
   }
 
-  ownKeys(): string[] {
+  names(): string[] {
     return Object.keys(this.own).concat(Array.isArray(this.own) ? 'length' : []);
   }
 
@@ -92,15 +88,17 @@ export class OwnView implements View {
   }
 
   search(method: SearchMethod, value: unknown, from: readonly number[]): unknown {
-    const all = (this.own as Json[]).map(this.#transaction.identityOf);
+    const all = Array.isArray(this.own) ? this.own.map(this.#transaction.identityOf) : [];
     return this.#transaction.search(all, method, value, from);
   }
 
   #keep(changed: string | symbol): void {
-    // A method of an array changes many elements.
-    const names = !Array.isArray(this.own) ? [changed] : this.#former.size === 0 ? [...this.ownKeys()] : [];
-    for (const name of names as string[])
-      if (!this.#former.has(name)) this.#former.set(name, this.has({}, name) ? (this.own as Members)[name] : ABSENT);
+    const isArray = Array.isArray(this.own);
+    // A method of an array changes many elements, so all are kept before the first change.
+    if (isArray && this.#former.size > 0) return;
+    for (const name of isArray ? this.names() : [changed]) {
+      if (!this.#former.has(name)) this.#former.set(name, this.has(name) ? Reflect.get(this.own, name) : ABSENT);
+    }
   }
 
   restore(): void {
@@ -118,16 +116,18 @@ interface Placement {
 }
 
 /** An object or array of the state. */
-export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDraft | ListDraft> implements View {
+export abstract class PartView<Contents extends Container = Container, Changes extends Draft<Changes> = AnyDraft>
+  implements View
+{
   readonly transaction: Transaction;
   readonly location: Location;
   /** Its contents before the transaction. */
-  readonly base: Container;
+  readonly base: Contents;
   /** Null: the state does not have it. */
   readonly path: Path | null;
   /** What the functions before have changed, and the running one. */
-  protected before: Draft | null = null;
-  protected own: Draft | null = null;
+  protected before: Changes | null = null;
+  protected own: Changes | null = null;
   /** The part around it in the state. */
   readonly #around: PartView | null;
   #placement: Placement;
@@ -135,14 +135,15 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
   #next: Placement | null = null;
   /** Whether anything in it may have changed. */
   #isTouched = false;
-  #rows: Map<string, unknown> | null = null;
+  #rows: Map<string, Row> | null = null;
   #built: Container | null = null;
   #readCount = 0;
   protected hasReadNames = false;
   hasReadAll: boolean;
 
-  constructor(transaction: Transaction, location: Location) {
-    const { contents, outer, name } = location;
+  /** `contents`: those of the location. */
+  constructor(transaction: Transaction, location: Location, contents: Contents) {
+    const { outer, name } = location;
     this.transaction = transaction;
     this.location = location;
     this.base = contents;
@@ -162,20 +163,20 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
   }
 
   abstract get(name: string | symbol): unknown;
-  abstract set(target: object, name: string | symbol, value: unknown): boolean;
-  abstract has(target: object, name: string | symbol): boolean;
-  abstract deleteProperty(target: object, name: string | symbol): boolean;
-  abstract ownKeys(): string[];
-  protected abstract newDraft(): Draft;
+  abstract set(name: string | symbol, value: unknown): void;
+  abstract has(name: string | symbol): boolean;
+  abstract delete(name: string | symbol): boolean;
+  abstract names(): string[];
+  protected abstract newDraft(): Changes;
   /** Whether these contents are in it, probably at this place. */
   protected abstract holds(contents: Container, at: string | number, isBefore: boolean): boolean;
   /** Returns the values that all functions have changed, by names in the state. */
-  protected abstract changed(): Map<string, unknown>;
+  protected abstract changed(): Map<string, Row>;
   /** Returns its contents with this JSON for each value in it. */
-  protected abstract map(jsonOf: (value: unknown, at: string | number) => Json): Container;
+  protected abstract map(jsonOf: (value: Drafted, at: string | number) => Json): Container;
   abstract isMoved(name: string): boolean;
 
-  protected get draft(): Draft | null {
+  protected get draft(): Changes | null {
     return this.own ?? this.before;
   }
 
@@ -198,7 +199,7 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
 
   /** Lets the state get what the running function has assigned in it. */
   storeAssigned(): void {
-    this.own?.replace((value: unknown, at: string | number) => {
+    this.own?.replace((value, at) => {
       if (value === undefined) throw new TypeError(NO_GAPS);
       return value instanceof Assigned ? this.transaction.store(value.value, this, at) : value;
     });
@@ -206,7 +207,7 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
 
   /** Called when the running function has returned. */
   keep(): void {
-    this.before = (this.own?.merge() as Draft | undefined) ?? this.before;
+    this.before = this.own?.merge() ?? this.before;
     this.own = null;
     this.#placement = this.#next ?? this.#placement;
     this.#next = null;
@@ -218,7 +219,7 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
   }
 
   /** Returns what the running function has changed, to change more. */
-  protected change(): Draft {
+  protected change(): Changes {
     if (this.own === null) {
       this.transaction.drafted(this);
       this.own = this.newDraft();
@@ -232,12 +233,12 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
     this.outer?.touch();
   }
 
-  protected assigned(value: unknown, at: string | number): unknown {
+  protected assigned(value: unknown, at: string | number): Json | Assigned {
     return isContainer(value) ? new Assigned(this.transaction.original(value)) : jsonOf(value, this.nameOf(at));
   }
 
   /** Returns what the function gets for a member. */
-  protected shown(value: unknown, at: string | number): unknown {
+  protected shown(value: Drafted, at: string | number): unknown {
     if (value instanceof Assigned) return this.transaction.shown(value.value, this.location, String(at));
     return isContainer(value) ? this.location.inside(value, at) : value;
   }
@@ -254,7 +255,7 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
     return this.map((value, at) => {
       if (value instanceof Assigned) return jsonOf(value.value, String(at));
       // An array can have empty places while it is changed.
-      return isContainer(value) ? this.transaction.json(value) : ((value ?? null) as Json);
+      return isContainer(value) ? this.transaction.json(value) : (value ?? null);
     });
   }
 
@@ -262,20 +263,20 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
   built(): Container {
     this.readAll();
     if (!this.#isTouched) return this.base;
-    this.#built ??= this.map((value) => (isContainer(value) ? this.transaction.built(value) : (value as Json)));
+    this.#built ??= this.map((value) => this.transaction.built(stored(value)));
     return this.#built;
   }
 
-  /** What has to be written, by names in the state. Must be read after the last function. */
-  get rows(): ReadonlyMap<string, unknown> {
+  /** Returns what has to be written, by names in the state. Must be called after the last function. */
+  rows(): ReadonlyMap<string, Row> {
     this.#rows ??= this.changed();
     return this.#rows;
   }
 
-  /** Whether the state keeps it where it is, so that only what has changed in it is written. */
-  get stays(): boolean {
+  /** Returns whether the state keeps it where it is, so that only what has changed in it is written. */
+  stays(): boolean {
     if (this.#around === null || this.path === null) return this.path !== null;
-    return !this.#around.rows.has(this.location.name) && this.#around.stays;
+    return !this.#around.rows().has(this.location.name) && this.#around.stays();
   }
 
   read(name: string): void {
@@ -301,23 +302,14 @@ export abstract class PartView<Draft extends ObjectDraft | ListDraft = ObjectDra
     if (this.#readCount > READS_MAX) for (const read of reads) if (read.startsWith(`${this.path}/`)) reads.delete(read);
     reads.add(allPath(this.path));
   }
-
-  search(method: SearchMethod, value: unknown, from: readonly number[]): unknown {
-    this.readAll();
-    const draft = this.draft as ListDraft | null;
-    const all = draft === null ? (this.base as Json[]) : draft.values().map(this.transaction.identityOf);
-    return this.transaction.search(all, method, value, from);
-  }
 }
 
-export class ObjectView extends PartView<ObjectDraft> {
-  declare readonly base: Members;
-
-  constructor(transaction: Transaction, location: Location) {
-    super(transaction, location);
+export class ObjectView extends PartView<Members, ObjectDraft> {
+  constructor(transaction: Transaction, location: Location, contents: Members) {
+    super(transaction, location, contents);
     if (!(location instanceof SharedLocation) || location.missing.length === 0) return;
     this.before = new ObjectDraft(this.base, null);
-    for (const name of location.missing) this.before.set(name, (location.initial as Members)[name]);
+    for (const name of location.missing) this.before.set(name, stored(memberOf(location.initial, name)));
     this.touch();
   }
 
@@ -330,19 +322,18 @@ export class ObjectView extends PartView<ObjectDraft> {
     return this.shown(memberOf(this.base, name), name);
   }
 
-  set(_target: object, name: string | symbol, value: unknown): boolean {
+  set(name: string | symbol, value: unknown): void {
     if (typeof name === 'symbol') throw new TypeError('the names in shared objects are strings');
     // JSON has no undefined.
     this.change().set(name, value === undefined ? ABSENT : this.assigned(value, name));
-    return true;
   }
 
-  deleteProperty(_target: object, name: string | symbol): boolean {
+  delete(name: string | symbol): boolean {
     if (typeof name === 'string') this.change().set(name, ABSENT);
     return true;
   }
 
-  has(_target: object, name: string | symbol): boolean {
+  has(name: string | symbol): boolean {
     if (typeof name === 'symbol') return false;
     const value = this.draft?.get(name);
     if (value !== undefined) return value !== ABSENT;
@@ -350,7 +341,7 @@ export class ObjectView extends PartView<ObjectDraft> {
     return Object.hasOwn(this.base, name);
   }
 
-  ownKeys(): string[] {
+  names(): string[] {
     this.readNames();
     return this.draft?.names() ?? Object.keys(this.base);
   }
@@ -364,17 +355,19 @@ export class ObjectView extends PartView<ObjectDraft> {
     return (value === undefined ? memberOf(this.base, String(at)) : value) === contents;
   }
 
-  protected map(jsonOf: (value: unknown, at: string) => Json): Container {
+  protected map(jsonOf: (value: Drafted, at: string) => Json): Container {
     const members: Members = {};
-    for (const name of this.ownKeys()) {
+    for (const name of this.names()) {
       const value = this.draft?.get(name);
-      setOwn(members, name, jsonOf(value === undefined ? this.base[name] : value, name));
+      if (value !== ABSENT) setOwn(members, name, jsonOf(value === undefined ? this.base[name] : value, name));
     }
     return members;
   }
 
-  protected changed(): Map<string, unknown> {
-    return new Map(this.before?.changed);
+  protected changed(): Map<string, Row> {
+    const rows = new Map<string, Row>();
+    for (const [name, value] of this.before?.changed ?? []) rows.set(name, value === ABSENT ? ABSENT : stored(value));
+    return rows;
   }
 
   isMoved(name: string): boolean {
@@ -382,23 +375,34 @@ export class ObjectView extends PartView<ObjectDraft> {
   }
 }
 
-const PLACE = /^(?:0|[1-9][0-9]*)$/;
-const NO_GAPS = 'arrays in shared objects have no empty places; use push or splice';
-/** Otherwise these would set every element that moves. */
-const MOVES: readonly (string | symbol)[] = ['splice', 'shift', 'unshift', 'reverse', 'sort'];
+type Compare = (one: unknown, other: unknown) => number;
 
 /** Its elements have names that they keep when others are added or removed: see rows.ts. */
-export class ListView extends PartView<ListDraft> {
-  declare readonly base: Json[];
-
+export class ListView extends PartView<Json[], ListDraft> {
   get(name: string | symbol): unknown {
     const place = indexOf(name);
     if (place >= 0) return this.#element(place);
-    if (name === 'length') return this.#length;
-    return MOVES.includes(name) ? (...args: unknown[]) => this.#move(name as 'splice', args) : undefined;
+    // The methods of Array.prototype would set every element that moves.
+    switch (name) {
+      case 'length':
+        return this.#readLength();
+      case 'splice':
+        return (...args: unknown[]) => this.#splice(args);
+      case 'shift':
+        return () => this.shown(this.#changeAll().shift(), 0);
+      case 'unshift':
+        return (...added: unknown[]) =>
+          this.#changeAll().unshift(...added.map((value, at) => this.#assigned(value, at)));
+      case 'reverse':
+        return () => this.#reverse();
+      case 'sort':
+        return (compare?: Compare) => this.#sort(compare);
+      default:
+        return undefined;
+    }
   }
 
-  get #length(): number {
+  #readLength(): number {
     this.readNames();
     return (this.draft ?? this.base).length;
   }
@@ -411,57 +415,70 @@ export class ListView extends PartView<ListDraft> {
     return this.shown(base[place], place);
   }
 
-  /** Lets the array itself do it. */
-  #move(method: 'splice', args: unknown[]): unknown {
+  /** Returns all elements, for a method that moves them. */
+  #changeAll(): Drafted[] {
     this.readAll();
-    const all = this.change().all();
-    const isStored = (at: number) => (method as string) === 'unshift' || (method === 'splice' && at >= 2);
-    const given = args.map((value, at) => (isStored(at) ? this.#assigned(value, at) : value));
-    if (method === ('sort' as string)) {
-      const compare = args[0] as ((one: unknown, other: unknown) => number) | undefined;
-      if (typeof compare === 'function')
-        given[0] = (one: unknown, other: unknown) => compare(this.shown(one, 0), this.shown(other, 0));
-    }
-    const result: unknown = all[method](...(given as [number, number]));
-    if (result === all) return this.location.proxy;
-    return Array.isArray(result) && method === 'splice'
-      ? result.map((value) => this.shown(value, 0))
-      : this.shown(result, 0);
+    return this.change().all();
   }
 
-  #assigned(value: unknown, at: number): unknown {
+  #splice(args: readonly unknown[]): unknown[] {
+    const all = this.#changeAll();
+    // The start and the count are passed as they are, because a missing one differs from undefined.
+    const given = args.map((value, at) => (at < 2 ? value : this.#assigned(value, at)));
+    const removed: Drafted[] = Reflect.apply(all.splice, all, given);
+    return removed.map((value) => this.shown(value, 0));
+  }
+
+  #reverse(): object {
+    this.#changeAll().reverse();
+    return this.location.proxy;
+  }
+
+  #sort(compare: Compare | undefined): object {
+    const all = this.#changeAll();
+    if (typeof compare === 'function') all.sort((one, other) => compare(this.shown(one, 0), this.shown(other, 0)));
+    else all.sort(compare);
+    return this.location.proxy;
+  }
+
+  #assigned(value: unknown, at: number): Drafted {
     return value === undefined ? undefined : this.assigned(value, at);
   }
 
-  set(_target: object, name: string | symbol, value: unknown): boolean {
-    const length = this.#length;
+  set(name: string | symbol, value: unknown): void {
+    const length = this.#readLength();
     if (name === 'length') {
       const next = Number(value);
       if (next !== next >>> 0) throw new RangeError('Invalid array length');
       if (next > length) throw new TypeError(NO_GAPS);
       if (next < length) this.change().length = next;
-      return true;
+      return;
     }
     const place = indexOf(name);
     if (place < 0) throw new TypeError(NO_GAPS);
     this.change().set(place, this.#assigned(value, place));
-    return true;
   }
 
-  deleteProperty(_target: object, name: string | symbol): boolean {
+  delete(name: string | symbol): boolean {
     const place = indexOf(name);
-    if (place >= 0 && place < this.#length) this.change().set(place, undefined);
+    if (place >= 0 && place < this.#readLength()) this.change().set(place, undefined);
     return name !== 'length';
   }
 
-  has(_target: object, name: string | symbol): boolean {
+  has(name: string | symbol): boolean {
     const place = indexOf(name);
-    return place >= 0 && place < this.#length && (this.draft === null || this.draft.get(place) !== undefined);
+    return place >= 0 && place < this.#readLength() && (this.draft === null || this.draft.get(place) !== undefined);
   }
 
-  ownKeys(): string[] {
-    const names = Array.from({ length: this.#length }, (_, place) => String(place));
-    return [...(this.draft === null ? names : names.filter((name) => this.has({}, name))), 'length'];
+  names(): string[] {
+    const names = Array.from({ length: this.#readLength() }, (_, place) => String(place));
+    return [...(this.draft === null ? names : names.filter((name) => this.has(name))), 'length'];
+  }
+
+  search(method: SearchMethod, value: unknown, from: readonly number[]): unknown {
+    this.readAll();
+    const all = this.draft?.values().map(this.transaction.identityOf) ?? this.base;
+    return this.transaction.search(all, method, value, from);
   }
 
   protected newDraft(): ListDraft {
@@ -477,23 +494,32 @@ export class ListView extends PartView<ListDraft> {
     return placeNear(length, near, (place) => (draft === null ? base[place] : draft.get(place)) === contents) >= 0;
   }
 
-  protected map(jsonOf: (value: unknown, at: number) => Json): Container {
+  protected map(jsonOf: (value: Drafted, at: number) => Json): Container {
     return (this.draft?.values() ?? this.base).map(jsonOf);
   }
 
-  protected changed(): Map<string, unknown> {
-    const rows = new Map<string, unknown>();
+  protected changed(): Map<string, Row> {
+    const rows = new Map<string, Row>();
     const { before, base } = this;
     if (before === null) return rows;
-    for (const [place, value] of before.changed) if (place < before.kept) rows.set(String(nameAt(base, place)), value);
+    for (const [place, value] of before.changed) {
+      if (place < before.kept) rows.set(String(nameAt(base, place)), stored(value));
+    }
     for (const [name, value] of rowsBetween(base, before.kept, before.rest, (value) => value))
-      rows.set(String(name), value === undefined ? ABSENT : value);
+      rows.set(String(name), value === undefined ? ABSENT : stored(value));
     return rows;
   }
 
   isMoved(): boolean {
     return false;
   }
+}
+
+/** Returns a value of a function that has ended. `storeAssigned` has left only JSON. */
+function stored(value: Drafted): Json {
+  if (value === undefined || value instanceof Assigned)
+    throw new Error('an update has left a value that is not stored');
+  return value;
 }
 
 function indexOf(name: string | symbol): number {
