@@ -91,6 +91,11 @@ export class Nodes {
     return this.#gid;
   }
 
+  /** The highest instance that an answer has named, or -1. */
+  get instance(): number {
+    return this.#instance;
+  }
+
   /** Whether a node has ever answered, which proves that the address is right. */
   get hasAnswered(): boolean {
     return this.#gid !== null || this.#hasRefused;
