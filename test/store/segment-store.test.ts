@@ -142,6 +142,19 @@ describe('segments: space', () => {
     await store.close();
   });
 
+  test('detached records stay while the space around them is freed', async () => {
+    const disk = new MemoryDisk();
+    const store = new SegmentStore(disk, { segmentBytes });
+    await store.open();
+    for (let instance = 0; instance < 10; instance++) await store.commit(one('lagging', record(instance, 'old')));
+    await store.commit(one('lagging', { type: 'begin', instance: 20, detachesBefore: 10 }));
+    for (let instance = 0; instance < 100; instance++) await store.commit(one('busy', record(instance, value)));
+    await store.trim('busy', 99);
+    assert.equal(disk.files.has(segmentFile(1)), false);
+    assert.equal((await store.read('lagging', 0, 100, 1e9)).length, 10);
+    await store.close();
+  });
+
   test('a warning says so while old records cannot be read for copying', async (t) => {
     const disk = new MemoryDisk();
     const store = new SegmentStore(disk, { segmentBytes });

@@ -196,7 +196,9 @@ export class Compaction {
     }
   }
 
-  #firstOf(group: GroupId): InstanceId {
-    return this.#log.state.groups.get(group)?.first ?? 0;
+  /** Returns the first instance whose record must stay. */
+  #firstOf(name: GroupId): InstanceId {
+    const group = this.#log.state.groups.get(name);
+    return group?.detached[0]?.first ?? group?.first ?? 0;
   }
 }

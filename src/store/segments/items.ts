@@ -3,7 +3,7 @@
 import type { Ballot } from '../../core/ballot.js';
 import type { RecordWrite } from '../../core/effects.js';
 import type { InstanceId } from '../../core/ids.js';
-import type { LogRecord } from '../../engine/log-store.js';
+import type { InstanceRange, LogBeginning, LogRecord } from '../../engine/log-store.js';
 import { ByteReader, type ByteWriter } from '../../state/format/bytes.js';
 
 export function writeBallot(content: ByteWriter, { round, node }: Ballot): void {
@@ -32,4 +32,19 @@ export function readRecord(instance: InstanceId, content: Buffer): LogRecord {
   const checksum = reader.u32();
   const id = reader.string();
   return { instance, ballot, chosen, checksum, value: { id, bytes: reader.raw(reader.left) } };
+}
+
+export function writeBeginning(writer: ByteWriter, { first, detached }: LogBeginning): void {
+  writer.varint(first);
+  for (const range of detached) {
+    writer.varint(range.first);
+    writer.varint(range.end);
+  }
+}
+
+export function readBeginning(reader: ByteReader): LogBeginning {
+  const first = reader.varint();
+  const detached: InstanceRange[] = [];
+  while (reader.left > 0) detached.push({ first: reader.varint(), end: reader.varint() });
+  return { first, detached };
 }
