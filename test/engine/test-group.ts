@@ -19,6 +19,7 @@ import { unpackBatch } from '../../src/state/format/batch.js';
 import type { Command } from '../../src/state/format/command.js';
 import type { GroupLimits } from '../../src/state/limits.js';
 import type { StateMachine } from '../../src/state/state-machine.js';
+import { TableState } from '../../src/state/table-state.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { VirtualClock } from '../sim/virtual-clock.js';
 import { CommitDisk, SimDisk } from '../sim/world/disk.js';
@@ -30,6 +31,7 @@ const NO_MEMBERS: Membership = { gid: null, version: -1, members: [] };
 export interface TestGroupOptions {
   readonly self?: NodeId;
   readonly configured?: Membership;
+  readonly features?: TableState;
   readonly machines?: readonly StateMachine[];
   /** For another group than `main`. */
   readonly placement?: GroupOptions['placement'];
@@ -114,7 +116,7 @@ export class TestGroup {
       reload: () => {},
       storeId: self,
       configured,
-      machines,
+      machines: { features: options.features ?? new TableState([]), own: machines },
       limits: { awaitsRestore: false, ...options.limits },
       settings: { leaseMs: 1000, timeoutMs: 1000, valueBytesMax: 100_000, apiPath: '' },
       store: this.store,

@@ -1,10 +1,10 @@
 // What a node gives to each of its groups.
 import type { GroupId, Millis, NodeId, StoreId } from '../../core/ids.js';
 import type { Member, Membership } from '../../core/membership.js';
+import type { GroupMachines } from '../../state/all-machines.js';
 import type { Protocols } from '../../state/format/protocol.js';
 import type { GroupLimits } from '../../state/limits.js';
 import type { ReplicatedState } from '../../state/replicated-state.js';
-import type { StateMachine } from '../../state/state-machine.js';
 import type { LogStore } from '../log-store.js';
 import type { SharedLoop } from '../loop/group-loop.js';
 import type { MemoryBudget } from '../loop/memory-budget.js';
@@ -66,7 +66,7 @@ export interface GroupOptions {
   readonly settings: GroupSettings;
   /** Only simulations change these. */
   readonly limits?: Partial<GroupLimits> | undefined;
-  readonly machines: readonly StateMachine[];
+  readonly machines: GroupMachines;
   /** The components of group `main`, unless this is it. */
   readonly main?: { readonly replicated: ReplicatedState; readonly reports: MachineReports } | undefined;
   readonly store: LogStore;

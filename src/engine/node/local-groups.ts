@@ -22,7 +22,10 @@ import type { NodePorts, NodeSettings } from './node-parts.js';
 /** The options through which a group uses the other parts of its node. */
 export type NodeCallbacks = FleetOptions & Pick<GroupOptions, 'membersChanged' | 'reload' | 'fatal'>;
 
-type NewGroup = Pick<GroupOptions, 'id' | 'name' | 'configured' | 'machines'>;
+interface NewGroup extends Pick<GroupOptions, 'id' | 'name' | 'configured'> {
+  /** The user's machines. */
+  readonly machines: readonly StateMachine[];
+}
 
 interface Uses {
   readonly settings: NodeSettings;

@@ -161,7 +161,11 @@ export class ClientHistory {
     }
     // A user's machine may refuse a command before it is proposed.
     const isEarly = code === 'command-rejected' && instance === undefined;
-    if ((REFUSALS.has(code) && !isEarly) || instance !== undefined) {
+    if (code === 'result-not-kept' && outcome === 'committed') {
+      demand(place?.verdict === 'executed' && place.instance === instance, 'acknowledged-is-kept', () => {
+        return `command ${entry.number} is reported as applied in ${instance}; the log says ${place === null ? 'nothing' : at(place)}`;
+      });
+    } else if ((REFUSALS.has(code) && !isEarly) || instance !== undefined) {
       // Only the machine's own database knows whether it has rejected the command.
       const isOpen = code === 'result-not-kept' && outcome === 'unknown';
       const isTrue = entry.attempts.some((attempt) => {

@@ -64,7 +64,7 @@ export class Shadows {
     const { replicated } = group;
     this.#replay = replicated.replay;
     this.#originals =
-      replicated.replay === null ? [] : [...replicated.machines].filter(({ shadow }) => shadow !== undefined);
+      replicated.replay === null ? [] : [...replicated.own.values()].filter(({ shadow }) => shadow !== undefined);
   }
 
   get exist(): boolean {

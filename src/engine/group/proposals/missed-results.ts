@@ -1,0 +1,164 @@
+// A node that installs a checkpoint skips instances, which can hold commands of its callers. It then proposes them again, and only sees
+// their copies being refused. This class finds the first ones in the kept log, so that the callers learn what became of them.
+import type { Entry } from '../../../core/effects.js';
+import type { InstanceId, Millis } from '../../../core/ids.js';
+import { InvariantBroken } from '../../../core/invariant.js';
+import { readValue } from '../../../state/format/batch.js';
+import type { Command } from '../../../state/format/command.js';
+import { outcomeOfDone } from '../../../state/format/done.js';
+import { LOG } from '../../../state/log.js';
+import { type AppliedCommand, type CommandOutcome, type RefusalCode, refused } from '../../../state/outcome.js';
+import { PaxmeshError } from '../../errors.js';
+import { sleep } from '../../sleep.js';
+import type { GroupComponents } from '../group-components.js';
+import type { KeptValues } from '../values/kept-values.js';
+import type { CallerResult, Settle } from './proposal.js';
+
+/** What this component uses. */
+type Uses = Pick<GroupComponents, 'clock' | 'fatal' | 'origin' | 'replicated'>;
+
+const PAGE_INSTANCES = 256;
+const PAGE_BYTES = 1024 * 1024;
+/** The pause after a read that no member has answered. */
+const RETRY_MS = 100;
+
+const SKIPPED = 'this node was restoring a checkpoint at the time';
+const WITHOUT_RESULT: AppliedCommand = {
+  applied: true,
+  result: null,
+  isResultKept: false,
+  reason: `the command was applied, but its result is not known, because ${SKIPPED}`,
+};
+/** The log doesn't say whether a machine with its own database has rejected a command. */
+const WITHOUT_ANSWER: AppliedCommand = {
+  ...WITHOUT_RESULT,
+  isOnlyInDatabase: true,
+  reason: `the machine got the command, but its answer is not known, because ${SKIPPED}`,
+};
+
+/** Results by the sequence numbers of their commands. */
+type Found = ReadonlyMap<number, CallerResult>;
+
+interface Request {
+  /** The first instance that can have its commands. */
+  readonly from: InstanceId;
+  readonly deadline: Millis;
+  answer(found: Found): void;
+}
+
+export class MissedResults {
+  readonly #group: Uses;
+  readonly #log: Pick<KeptValues, 'firstKept' | 'read'>;
+  /** They share the next search, because thousands of calls can have missed the same instances. */
+  #waiting: Request[] = [];
+  #isSearching = false;
+
+  constructor(group: Uses, log: Pick<KeptValues, 'firstKept' | 'read'>) {
+    this.#group = group;
+    this.#log = log;
+  }
+
+  /**
+   * Returns a callback that passes its results on to `settle`, with those of the first commands in the place of copies. A copy stays if
+   * the log no longer has the first one. Must be called before the commands are proposed.
+   */
+  completing(settle: Settle, deadline: Millis): Settle {
+    const from = this.#group.replicated.applied + 1;
+    return (results, first, count) => {
+      if (results instanceof PaxmeshError || !results.some(isCopy)) return settle(results, first, count);
+      void this.#find(from, deadline).then((found) => {
+        for (const [offset, result] of results.entries()) {
+          if (!isCopy(result)) settle([result], first + offset, 1);
+          else settle(found === null ? timeout() : [found.get(result.sequence) ?? result], first + offset, 1);
+        }
+      });
+    };
+  }
+
+  /** Resolves with null at the deadline. */
+  #find(from: InstanceId, deadline: Millis): Promise<Found | null> {
+    const { clock, fatal } = this.#group;
+    return new Promise((resolve) => {
+      const timer = clock.after(Math.max(0, deadline - clock.now()), () => resolve(null));
+      const answer = (found: Found) => {
+        timer.cancel();
+        resolve(found);
+      };
+      this.#waiting.push({ from, deadline, answer });
+      if (!this.#isSearching) this.#answerAll().catch(fatal);
+    });
+  }
+
+  async #answerAll(): Promise<void> {
+    this.#isSearching = true;
+    while (this.#waiting.length > 0) {
+      const requests = this.#waiting;
+      this.#waiting = [];
+      const from = requests.reduce((lowest, { from }) => Math.min(lowest, from), Number.POSITIVE_INFINITY);
+      const until = requests.reduce((latest, { deadline }) => Math.max(latest, deadline), 0);
+      const found = await this.#search(from, until);
+      if (found !== null) for (const { answer } of requests) answer(found);
+    }
+    this.#isSearching = false;
+  }
+
+  /** Returns the results of this node's commands in the applied instances from `from` on, or null if that takes until `until`. */
+  async #search(from: InstanceId, until: Millis): Promise<Found | null> {
+    const { clock, replicated } = this.#group;
+    const through = replicated.applied;
+    const found = new Map<number, CallerResult>();
+    for (let next = from; Math.max(next, this.#log.firstKept) <= through; ) {
+      if (clock.now() >= until) return null;
+      next = Math.max(next, this.#log.firstKept);
+      const entries = await this.#read(next, Math.min(PAGE_INSTANCES, through - next + 1));
+      for (const entry of entries) this.#collect(entry, found);
+      if (entries.length === 0) await sleep(clock, RETRY_MS);
+      next += entries.length;
+    }
+    return found;
+  }
+
+  /** Returns nothing while neither this node nor a member that answers has the entries. */
+  async #read(from: InstanceId, limit: number): Promise<readonly Entry[]> {
+    try {
+      return await this.#log.read(from, limit, PAGE_BYTES);
+    } catch (error) {
+      if (error instanceof InvariantBroken) throw error;
+      return [];
+    }
+  }
+
+  #collect({ instance, value }: Entry, found: Map<number, CallerResult>): void {
+    const { origin, replicated } = this.#group;
+    const { refusals } = replicated.metadata;
+    // Without its refusals, every command would look applied.
+    if (instance < refusals.knownFrom) return;
+    for (const [index, command] of readValue(value.bytes, LOG).commands.entries()) {
+      const { sequence } = command.id;
+      if (command.id.origin !== origin || found.has(sequence)) continue;
+      const outcome = this.#outcomeOf(command, refusals.find(instance, index));
+      if (outcome !== null) found.set(sequence, { instance, index, sequence, outcome });
+    }
+  }
+
+  /** Returns as much of the outcome as the log has, or null if the command only repeats an earlier one. */
+  #outcomeOf({ machine, done }: Command, refusal: RefusalCode | undefined): CommandOutcome | null {
+    if (refusal === 'duplicate' || refusal === 'idempotency-replayed') return null;
+    const outcome = done === undefined ? null : outcomeOfDone(done);
+    if (outcome !== null) return outcome.applied && outcome.isBrief ? WITHOUT_RESULT : outcome;
+    if (refusal !== undefined) {
+      const known = refused(refusal, `the command was refused, but the reason is not known, because ${SKIPPED}`);
+      return refusal === 'machine-failed' ? { ...known, hasRun: true } : known;
+    }
+    if (machine === LOG) return { applied: true, result: null };
+    return this.#group.replicated.databases.names.has(machine) ? WITHOUT_ANSWER : WITHOUT_RESULT;
+  }
+}
+
+function isCopy({ outcome }: CallerResult): boolean {
+  return !outcome.applied && outcome.code === 'duplicate';
+}
+
+function timeout(): PaxmeshError {
+  return new PaxmeshError('proposal-timeout', 'timed out before this node could read the instance that has the value');
+}

@@ -1,0 +1,39 @@
+import type { GroupStatus } from '../views.js';
+import type { Components } from './create-components.js';
+import type { GroupOptions } from './group-options.js';
+
+/** Returns what this node knows about the group, without asking its peers. */
+export function statusOf(
+  { name, self, store, transport }: GroupOptions,
+  { capacity, checkpoints, health, log, loop, master, members: memberList, queue, replicated, values }: Components,
+): GroupStatus {
+  const { problem, warning } = capacity;
+  const { applied, firstKept, lastChosen } = log;
+  const { gid, members } = memberList.list();
+  const peers = members.filter(({ id }) => id !== self);
+  return {
+    group: name,
+    gid,
+    open: loop.replica?.open ?? lastChosen + 1,
+    lastChosen,
+    applied,
+    firstKept,
+    keptBytes: values.keptBytes,
+    missingBytes: values.missingBytes,
+    checkpoint: checkpoints.list()[0]?.instanceId ?? null,
+    halted: health.halted,
+    master: master.view(),
+    members,
+    machines: [...replicated.own.keys()],
+    machineVersions: Object.fromEntries(replicated.metadata.versions),
+    packages: replicated.features.usedPackages,
+    load: queue.load,
+    peers: peers.map(({ id, lastChosen: last }) => ({ id, connected: transport.isConnected(id), lastChosen: last })),
+    store: {
+      kind: store.kind,
+      durable: store.durable,
+      available: health.storeAvailable && problem === null,
+      warnings: [...store.warnings, ...[values.loss, warning].filter((each) => each !== null)],
+    },
+  };
+}

@@ -1,0 +1,138 @@
+// Passes changes of the system's state (members, master, length of the lease, protocol) to the components that depend on them, to the
+// store's variables and to subscribers.
+import type { InstanceId, Millis, NodeId } from '../../core/ids.js';
+import { GROUPS } from '../../state/format/batch.js';
+import type { Command } from '../../state/format/command.js';
+import { MAIN } from '../../state/system/groups.js';
+import { PROTOCOL_VARIABLE } from '../log-store.js';
+import type { GroupComponents } from './group-components.js';
+import type { MachineTimers } from './master/machine-timers.js';
+
+/** What this component uses. */
+type Uses = Pick<
+  GroupComponents,
+  | ('changes' | 'clock' | 'groupsChanged' | 'id' | 'lease' | 'loop' | 'masterCounts' | 'membersChanged')
+  | ('name' | 'placement' | 'replicated' | 'reports' | 'time' | 'trace' | 'tracker')
+>;
+
+export class SystemChanges {
+  readonly #group: Uses;
+  readonly #timers: MachineTimers;
+  /** The last master that subscribers were notified of, or null. */
+  #knownMaster: NodeId | null = null;
+  /** The lease length that the group has agreed on. */
+  #leaseMs: Millis | null = null;
+
+  constructor(group: Uses, timers: MachineTimers) {
+    this.#group = group;
+    this.#timers = timers;
+  }
+
+  /** Called at start when the state was restored from a checkpoint, before anything uses it. */
+  restored(): void {
+    const { replicated, tracker } = this.#group;
+    tracker.changed(replicated.membership.membership);
+    this.#leaseMs = replicated.master.leaseMs;
+  }
+
+  /** Called after each applied entry. */
+  applied(instance: InstanceId, commands: readonly Command[]): void {
+    this.#updateProtocol();
+    if (!commands.some(({ machine }) => machine.startsWith('$'))) return;
+    const { groupsChanged, loop, replicated } = this.#group;
+    if (replicated.membership.membership.version === instance) this.#updateMembers();
+    if (commands.some(({ machine }) => machine === GROUPS)) groupsChanged();
+    if (replicated.master.state?.renewal === instance) this.#updateMaster(instance);
+    this.#updateLeaseMs();
+    loop.deadlines.set('tasks', 0);
+  }
+
+  /** Called when a peer's checkpoint has replaced the state. */
+  replaced(): void {
+    this.#updateMembers();
+    this.#updateMaster(null);
+    this.#updateLeaseMs();
+    this.#updateProtocol();
+  }
+
+  /** Called when the members or the connections have changed. */
+  quorumChanged(): void {
+    const { loop, time, tracker } = this.#group;
+    // The group's time stops while there is no quorum.
+    time.isRunning = tracker.hasQuorum();
+    this.#timers.plan();
+    loop.deadlines.set('tasks', 0);
+  }
+
+  /** Notifies subscribers if there is another master, or none, because a lease can end without an entry in the log. */
+  checkMaster(): void {
+    const node = this.#watchLease();
+    if (node !== this.#knownMaster) this.#announceMaster(node);
+  }
+
+  /** Returns the master, and plans the next check for when its lease ends. */
+  #watchLease(): NodeId | null {
+    const { clock, lease, loop } = this.#group;
+    const now = clock.now();
+    const { node, expiresInMs } = lease.view(now);
+    if (expiresInMs !== null) loop.deadlines.set('master', now + expiresInMs + 1);
+    return node;
+  }
+
+  #announceMaster(node: NodeId | null): void {
+    const { changes, masterCounts, name } = this.#group;
+    this.#knownMaster = node;
+    masterCounts.changed(name, node);
+    changes.masterChanged();
+  }
+
+  #updateMembers(): void {
+    const { changes, clock, lease, loop, membersChanged, placement, replicated, reports, trace, tracker } = this.#group;
+    const { membership } = replicated.membership;
+    const { gid, version, members } = membership;
+    reports.membersChanging(membership);
+    tracker.changed(membership);
+    if (placement !== null) lease.membersChanged(clock.now());
+    this.quorumChanged();
+    loop.writeVariable('membership', membership);
+    changes.membersChanged();
+    membersChanged();
+    trace({ name: 'members-changed', level: 'info', facts: { gid, version, count: members.length } });
+  }
+
+  /** `instance` is the one that changed the lease, or null if a checkpoint did. */
+  #updateMaster(instance: InstanceId | null): void {
+    const { clock, lease, loop, replicated, trace, tracker } = this.#group;
+    const { state } = replicated.master;
+    if (state === null) return;
+    const { node, version } = state;
+    const isRenewal = instance !== null && version !== instance && node !== null;
+    lease.applied(state, clock.now(), tracker.rank);
+    loop.writeVariable('master', state, !isRenewal);
+    if (isRenewal) {
+      this.checkMaster();
+      return;
+    }
+    this.#announceMaster(this.#watchLease());
+    trace({ name: 'master-changed', level: 'info', facts: { node, version } });
+  }
+
+  #updateProtocol(): void {
+    const { id, loop, replicated, trace, tracker } = this.#group;
+    const { protocol } = replicated.metadata;
+    if (protocol <= tracker.storedProtocol || loop.replica === null) return;
+    tracker.storedProtocol = protocol;
+    loop.writeVariable(PROTOCOL_VARIABLE, { version: -1, protocol });
+    if (id !== MAIN) return;
+    const detail = `the cluster uses protocol ${protocol}, so no node can go back to a version without it`;
+    trace({ name: 'protocol-switched', level: 'info', facts: { protocol, detail } });
+  }
+
+  #updateLeaseMs(): void {
+    const { clock, lease, replicated } = this.#group;
+    const { leaseMs } = replicated.master;
+    if (leaseMs === this.#leaseMs) return;
+    this.#leaseMs = leaseMs;
+    lease.leaseSet(clock.now());
+  }
+}
