@@ -4,6 +4,7 @@ import type { GroupId } from '../../core/ids.js';
 import { BLOCK_BYTES, CHECKPOINT_NAME } from '../../engine/log-store.js';
 import { decodeBlock, ENCODED_BYTES_MAX, encodeBlock } from './block.js';
 import { type Disk, isMissing, withFile } from './disk.js';
+import { Mutex } from './mutex.js';
 
 const PAGE_BYTES = 4096;
 const SLOT_BYTES = BLOCK_BYTES + PAGE_BYTES;
@@ -13,7 +14,7 @@ const BLOCKS_PER_FILE = 64;
 export class BlockFiles {
   readonly #disk: Disk;
   /** Writes are sequential, so that they do not delay the log. */
-  #tail: Promise<void> = Promise.resolve();
+  readonly #mutex = new Mutex();
 
   constructor(disk: Disk) {
     this.#disk = disk;
@@ -22,7 +23,7 @@ export class BlockFiles {
   put(group: GroupId, name: string, index: number, bytes: Uint8Array): Promise<void> {
     const block = encodeBlock({ group, name, index }, bytes);
     const { path, position } = slotOf(group, name, index);
-    return this.#inTurn(() => withFile(this.#disk, path, 'write', (file) => file.write(block, position)));
+    return this.#mutex.run(() => withFile(this.#disk, path, 'write', (file) => file.write(block, position)));
   }
 
   async read(group: GroupId, name: string, index: number): Promise<Uint8Array | null> {
@@ -42,7 +43,7 @@ export class BlockFiles {
   }
 
   drop(group: GroupId, name: string): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       const files = (await this.#disk.list(directoryOf(group))).filter((file) => nameOf(file) === name);
       for (const file of files) await this.#disk.remove(`${directoryOf(group)}/${file}`);
     });
@@ -50,14 +51,7 @@ export class BlockFiles {
 
   /** Resolves when no write is running. */
   get idle(): Promise<void> {
-    return this.#tail;
-  }
-
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const turn = this.#tail.then(work);
-    // The caller gets the error. The next turn does not depend on it.
-    this.#tail = turn.catch(() => undefined);
-    return turn;
+    return this.#mutex.idle;
   }
 }
 

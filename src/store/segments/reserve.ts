@@ -3,6 +3,7 @@
 import type { Space } from '../../engine/log-store.js';
 import { type Disk, isFull, withFile } from './disk.js';
 import type { FreeSpace } from './free-space.js';
+import { Mutex } from './mutex.js';
 import type { Quota } from './quota.js';
 
 const PATH = 'reserve';
@@ -37,8 +38,7 @@ export class Reserve {
   readonly #pause: (ms: number) => Promise<void>;
   #bytes = 0;
   /** Changes of the files follow each other. */
-  #tail: Promise<unknown> = Promise.resolve();
-  #waiting = 0;
+  readonly #mutex = new Mutex();
   #isStopped = true;
   #isWatching = false;
   /** A checkpoint is being written, which needs the space more than a probe does. */
@@ -59,7 +59,7 @@ export class Reserve {
     await this.#quota.measure();
     // Without its reserve, the store may have been at its quota when the last process ended.
     const isInDoubt = !isNew && this.#bytes < Math.min(this.#goal, BYTES_MIN) && this.#mayGrow;
-    if (this.#quota.isReached || isInDoubt) await this.#inTurn(() => this.#probe());
+    if (this.#quota.isReached || isInDoubt) await this.#mutex.run(() => this.#probe());
     else this.grow();
   }
 
@@ -87,22 +87,22 @@ export class Reserve {
 
   /** Creates the reserve in the background. */
   grow(): void {
-    if (this.#waiting > 0 || this.#isStopped || !this.#mayGrow) return;
+    if (this.#mutex.isHeld || this.#isStopped || !this.#mayGrow) return;
     // After a failure the next commit tries again.
-    this.#inTurn(() => this.#grow(BETWEEN_PIECES_MS)).catch(this.failed);
+    this.#mutex.run(() => this.#grow(BETWEEN_PIECES_MS)).catch(this.failed);
   }
 
   /** Called with the error of any write. Gives the reserve back if the store has reached a quota. */
   readonly failed = (failure: unknown): void => {
     if (!isFull(failure) || this.#isStopped) return;
     // If this fails, the next write does, too, and reports it.
-    this.#inTurn(async () => (await this.#reach(failure)) && this.#remove()).catch(() => undefined);
+    this.#mutex.run(async () => (await this.#reach(failure)) && this.#remove()).catch(() => undefined);
   };
 
   /** Gives the reserve back if the store failed because it was full. Returns whether there was one. */
   async release(failure: unknown): Promise<boolean> {
     if (!isFull(failure)) return false;
-    return this.#inTurn(async () => {
+    return this.#mutex.run(async () => {
       await this.#reach(failure);
       return this.#remove();
     });
@@ -113,7 +113,7 @@ export class Reserve {
     this.#isNeeded = true;
     if (!this.#quota.isReached) return;
     // Without this space, the checkpoint must still be tried, because only it can free some.
-    await this.#inTurn(() => this.#keepForStart()).catch(() => undefined);
+    await this.#mutex.run(() => this.#keepForStart()).catch(() => undefined);
   }
 
   async #keepForStart(): Promise<void> {
@@ -132,21 +132,12 @@ export class Reserve {
   /** When it resolves, no write is running. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    await this.#tail;
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    this.#waiting += 1;
-    const turn = this.#tail.then(work).finally(() => {
-      this.#waiting -= 1;
-    });
-    this.#tail = turn.catch(() => undefined);
-    return turn;
+    await this.#mutex.idle;
   }
 
   /** Whether something else waits for its turn, such as a release. */
   get #mustYield(): boolean {
-    return this.#isStopped || this.#waiting > 1;
+    return this.#isStopped || this.#mutex.isWanted;
   }
 
   async #reach(failure: NodeJS.ErrnoException): Promise<boolean> {
@@ -165,7 +156,7 @@ export class Reserve {
       await this.#pause(PROBE_MS);
       // The next opening probes.
       if (this.#isStopped) break;
-      if (!this.#isNeeded && this.#quota.isReached) await this.#inTurn(() => this.#probe()).catch(() => undefined);
+      if (!this.#isNeeded && this.#quota.isReached) await this.#mutex.run(() => this.#probe()).catch(() => undefined);
     }
     this.#isWatching = false;
   }
