@@ -11,9 +11,9 @@ import { type Cluster, cpuMs, Processes, startEtcd, startPaxmesh } from './proce
 
 const ROUNDS = Number(process.argv[2] ?? 3);
 const DURATION_MS = Number(process.argv[3] ?? 1.5) * 1000;
-/** Many callers come first, because they warm up the code for one caller, which would take minutes by itself. */
 const CALLERS = [64, 1];
-const WARM_UP_MS = 4000;
+/** V8 optimizes code after some thousand calls, which takes long if there is one at a time. */
+const warmUpMs = (callers: number) => (callers === 1 ? 20_000 : 4000);
 const VALUE = 'x'.repeat(100);
 const JSON_TYPE = { 'content-type': 'application/json' };
 
@@ -64,7 +64,7 @@ async function compare(title: string, given: readonly (Contestant | null)[]): Pr
     for (let round = -1; round < ROUNDS; round++) {
       for (const [index, { name, children, run }] of contestants.entries()) {
         const before = cpuMs(children);
-        const result = await run(callers, round < 0 ? WARM_UP_MS : DURATION_MS);
+        const result = await run(callers, round < 0 ? warmUpMs(callers) : DURATION_MS);
         if (result.failures > 0) throw new Error(`${result.failures} writes to ${name} failed`);
         if (round >= 0)
           rounds[index]?.push({ ...result, cpuMicros: ((cpuMs(children) - before) * 1000) / result.count });

@@ -3,10 +3,13 @@
 // --no-save pg && npm run build`. `node dist/bench/jobs.js [rounds] [system]`
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { loadavg } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { createPostgresBackend, Queue, setDefaultBackendFactory, Worker } from 'bullmq';
+import { print } from '../scripts/program.js';
+import { count, median, table } from './figures.js';
+import { client, ifInstalled } from './installed.js';
 import { cpuMs, Processes, startPaxmesh, startPostgres, startRedis } from './process.js';
 
 const PHASE_MS = 3000;
@@ -21,7 +24,9 @@ interface Rate {
   readonly servers: number;
 }
 
-type Rates = Readonly<Record<'bulk' | 'single' | 'finished', Rate>>;
+const PHASES = ['bulk', 'single', 'finished'] as const;
+
+type Rates = Readonly<Record<(typeof PHASES)[number], Rate>>;
 
 const SYSTEMS: Readonly<Record<string, (processes: Processes) => Promise<string[]>>> = {
   Redis: async (processes) => {
@@ -29,11 +34,12 @@ const SYSTEMS: Readonly<Record<string, (processes: Processes) => Promise<string[
     return [url, String(server.pid)];
   },
   Postgres: async (processes) => {
+    await client('pg');
     const { url, server } = await startPostgres(processes, { hasReplica: false });
     return [url, String(server.pid)];
   },
-  'one node': (processes) => startNodes(processes, 1),
-  'three nodes': (processes) => startNodes(processes, 3),
+  'Paxmesh, one node': (processes) => startNodes(processes, 1),
+  'Paxmesh, three nodes': (processes) => startNodes(processes, 3),
 };
 
 const [first = '3', url] = process.argv.slice(2);
@@ -52,21 +58,29 @@ async function compare(rounds: number, only?: string): Promise<void> {
   const all = new Map<string, Rates[]>();
   for (let round = 1; round <= rounds; round++) {
     for (const [name, start] of Object.entries(SYSTEMS)) {
-      if (only !== undefined && only !== name) continue;
+      const isMissing = round > 1 && !all.has(name);
+      if (isMissing || (only !== undefined && !name.includes(only))) continue;
       const processes = new Processes();
       try {
-        const child = fork(fileURLToPath(import.meta.url), [name, ...(await start(processes))]);
+        const servers = await ifInstalled(name, () => start(processes));
+        if (servers === null) continue;
+        const child = fork(fileURLToPath(import.meta.url), [name, ...servers]);
         processes.add(child);
         const failed = once(child, 'exit').then(() => Promise.reject(new Error(`the program for ${name} has failed`)));
         const [rates] = (await Promise.race([once(child, 'message'), failed])) as [Rates];
         all.set(name, [...(all.get(name) ?? []), rates]);
-        print(`${name}, round ${round}, load ${loadavg()[0]?.toFixed(1)}: ${show([rates])}`);
       } finally {
         await processes.end();
       }
     }
   }
-  for (const [name, rates] of all) print(`${name}, medians: ${show(rates)}`);
+  const head = [
+    'jobs a second',
+    `added in bulks of ${count(BULK)}`,
+    `added by ${CALLERS} callers`,
+    'finished by one worker',
+  ];
+  print(table([head, ...Array.from(all, ([name, rates]) => [name, ...PHASES.map((phase) => cellOf(rates, phase))])]));
 }
 
 async function measure(url: string, servers: readonly number[]): Promise<Rates> {
@@ -77,24 +91,24 @@ async function measure(url: string, servers: readonly number[]): Promise<Rates> 
   /** Counts what is done from now on. */
   const rateOf = async (done: () => number): Promise<Rate> => {
     const pids = servers.map((pid) => ({ pid }));
-    const before = { count: done(), at: performance.now(), app: process.cpuUsage(), servers: cpuMs(pids) };
+    const before = { jobsDone: done(), at: performance.now(), app: process.cpuUsage(), servers: cpuMs(pids) };
     await pause(PHASE_MS);
-    const count = done() - before.count;
+    const jobsDone = done() - before.jobsDone;
     const { user, system } = process.cpuUsage(before.app);
     return {
-      jobs: Math.round((count * 1000) / (performance.now() - before.at)),
-      app: Math.round((user + system) / count),
-      servers: Math.round(((cpuMs(pids) - before.servers) * 1000) / count),
+      jobs: Math.round((jobsDone * 1000) / (performance.now() - before.at)),
+      app: Math.round((user + system) / jobsDone),
+      servers: Math.round(((cpuMs(pids) - before.servers) * 1000) / jobsDone),
     };
   };
   const rateWhile = async (callers: number, step: number, work: () => Promise<unknown>): Promise<Rate> => {
-    let [count, isOver] = [0, false];
+    let [jobsDone, isOver] = [0, false];
     const call = async (): Promise<void> => {
-      for (; !isOver; count += step) await work();
+      for (; !isOver; jobsDone += step) await work();
     };
     const calls = Array.from({ length: callers }, call);
     await pause(PHASE_MS / 3);
-    const rate = await rateOf(() => count);
+    const rate = await rateOf(() => jobsDone);
     isOver = true;
     await Promise.all(calls);
     return rate;
@@ -104,13 +118,13 @@ async function measure(url: string, servers: readonly number[]): Promise<Rates> 
   const bulk = await rateWhile(1, BULK, () => queue.addBulk(jobs));
   const singles = new Queue('singles', { connection });
   const single = await rateWhile(CALLERS, 1, () => singles.add(job.name, job.data, job.opts));
-  let count = 0;
+  let jobsDone = 0;
   const worker = new Worker('bench', async () => undefined, { connection, concurrency: CONCURRENCY });
   worker.on('completed', () => {
-    count += 1;
+    jobsDone += 1;
   });
-  while (count < 10 * CONCURRENCY) await pause(10);
-  const finished = await rateOf(() => count);
+  while (jobsDone < 10 * CONCURRENCY) await pause(10);
+  const finished = await rateOf(() => jobsDone);
   if ((await queue.getWaitingCount()) === 0) throw new Error('the worker was faster than the jobs were added');
   return { bulk, single, finished };
 }
@@ -127,19 +141,7 @@ function connectTo(url: string): object {
   return { urls: url };
 }
 
-function show(rates: readonly Rates[]): string {
-  const of = (phase: keyof Rates): string => {
-    const median = (value: keyof Rate) =>
-      rates.map((each) => each[phase][value]).sort((a, b) => a - b)[rates.length >> 1];
-    return `${median('jobs')}/s (${median('app')} + ${median('servers')} µs)`;
-  };
-  return `bulks of ${BULK} ${of('bulk')}, ${CALLERS} callers ${of('single')}, finished ${of('finished')}`;
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
+function cellOf(rates: readonly Rates[], phase: keyof Rates): string {
+  const of = (value: keyof Rate) => count(median(rates.map((each) => each[phase][value])));
+  return `${of('jobs')} (${of('app')} + ${of('servers')} µs)`;
 }

@@ -14,6 +14,10 @@ import { cpuMs, freePorts, Processes } from './process.js';
 
 const [, , program, rounds = '3', seconds = '10'] = process.argv;
 const WARM_UP_SECONDS = 4;
+/** V8 optimizes code after some thousand calls. A lone caller makes the most instances, and so warms up the code that each needs. */
+const LONE_WARM_UP_SECONDS = 25;
+/** Long enough for one caller among a thousand to have several commits in its slowest 1 %. */
+const WATCH_SECONDS = 10;
 
 export interface Load {
   readonly callers: number;
@@ -28,11 +32,26 @@ export interface Result {
   readonly failures: number;
 }
 
-/** Many callers come first, because they warm up the code for one caller. */
+/** What the master's thread did during a commit, on average. The rest of the time, it slept until a disk or a peer had answered. */
+export interface Waits {
+  readonly totalMs: number;
+  readonly runningMs: number;
+  /** It was ready to run, but other threads had all cores. */
+  readonly waitingMs: number;
+  /** Part of the two above. */
+  readonly collectingMs: number;
+}
+
+export interface Order extends Load {
+  readonly seconds: number;
+  /** Asks for the Waits of the slowest commits instead of a Result. */
+  readonly isWatched?: true;
+}
+
 const LOADS: readonly Load[] = [
-  { callers: 1000, batch: 500 },
-  { callers: 100, batch: 100 },
   { callers: 1, batch: 0 },
+  { callers: 100, batch: 100 },
+  { callers: 1000, batch: 500 },
 ];
 
 interface Contestant {
@@ -45,15 +64,17 @@ if (program === undefined) fail('name the program that runs the nodes of PhxPaxo
 if (statSync(program, { throwIfNoEntry: false })?.isFile() !== true) fail(`${program} is not a program`);
 const processes = new Processes();
 try {
-  const contestants = [await original(resolve(program)), await paxmesh()];
+  const ours = await paxmesh();
+  const contestants = [await original(resolve(program)), ours];
   const rows: string[][] = [];
   for (const load of LOADS) {
-    for (const contestant of contestants) await contestant.run(load, WARM_UP_SECONDS);
+    const warmUp = load.callers === 1 ? LONE_WARM_UP_SECONDS : WARM_UP_SECONDS;
+    for (const contestant of contestants) await contestant.run(load, warmUp);
     const figures = contestants.map((): Round[] => []);
     for (let round = 0; round < Number(rounds); round++) {
       for (const [index, contestant] of contestants.entries()) figures[index]?.push(await measure(contestant, load));
     }
-    rows.unshift(
+    rows.push(
       ...contestants.map(({ name }, index) => [
         name,
         count(load.callers),
@@ -62,6 +83,19 @@ try {
     );
   }
   print(table([['', 'callers', ...ROUND_COLUMNS], ...rows]));
+  const waits = [
+    ['slowest 1 %, callers', 'time', 'master runs', 'waits for a core', 'sleeps', 'in garbage collection'],
+  ];
+  for (const load of LOADS) {
+    const { totalMs, runningMs, waitingMs, collectingMs } = await ours.watch(load);
+    const shares = [runningMs, waitingMs, Math.max(0, totalMs - runningMs - waitingMs), collectingMs];
+    waits.push([
+      count(load.callers),
+      `${totalMs.toFixed(1)} ms`,
+      ...shares.map((ms) => `${Math.round((100 * ms) / totalMs)} %`),
+    ]);
+  }
+  print(`\n${table(waits)}`);
 } finally {
   await processes.end();
 }
@@ -89,20 +123,22 @@ async function original(path: string): Promise<Contestant> {
   };
 }
 
-async function paxmesh(): Promise<Contestant> {
+async function paxmesh(): Promise<Contestant & { watch(load: Load): Promise<Waits> }> {
   const ports = (await freePorts(3)).join();
   const file = fileURLToPath(new URL('./phxpaxos-node.js', import.meta.url));
   const children = [0, 1, 2].map((place) => fork(file, [String(place), ports, processes.directory]));
   for (const child of children) processes.add(child);
   const answers = await Promise.all(children.map(async (child) => (await once(child, 'message'))[0] as boolean));
   const master = children[answers.indexOf(true)] as ChildProcess;
+  const ask = async (order: Order) => {
+    master.send(order);
+    return (await once(master, 'message'))[0];
+  };
   return {
     name: 'Paxmesh',
     children,
-    run: async (load, duration) => {
-      master.send([load, duration]);
-      return (await once(master, 'message'))[0] as Result;
-    },
+    run: (load, seconds) => ask({ ...load, seconds }),
+    watch: (load) => ask({ ...load, seconds: WATCH_SECONDS, isWatched: true }),
   };
 }
 

@@ -50,7 +50,8 @@ ${run('http')}
 
 ## PhxPaxos
 
-The C++ original and Paxmesh, with the callers in the master's process.
+The C++ original and Paxmesh, with the callers in the master's process. The second table shows what the thread of our master did
+during the slowest commits. It sleeps while it waits for a disk or for a peer, and garbage collection is part of the other columns.
 
 ${phxpaxos === undefined ? 'This run left PhxPaxos out.' : run('phxpaxos', phxpaxos, '3', '2')}
 
@@ -69,6 +70,13 @@ One server reads a stream of ten values that are scattered over a log of 1 GB.
 
 ${run('streams', 'read')}
 
+## Jobs
+
+BullMQ with each of its backends. Redis and Postgres are single servers that sync each write. The brackets have the processor time for one
+job, in the app and in the servers.
+
+${run('jobs')}
+
 ## Other measurements
 
 These programs in \`bench/\` print their own tables. Start them with \`node dist/bench/NAME.js\`.
@@ -76,7 +84,7 @@ These programs in \`bench/\` print their own tables. Start them with \`node dist
 | name | measures |
 |---|---|
 | \`peers\` | keys, locks and appends beside Redis, Postgres, etcd and ZooKeeper |
-| \`jobs\`, \`orders\` | BullMQ on Paxmesh, Redis and Postgres |
+| \`orders\` | the processor time of a shop with a few orders a second, on Paxmesh and on Redis |
 | \`distance\` | writes with a delay between the nodes |
 | \`servers\`, \`servers-simulated\` | messages and processor time with up to nine servers |
 | \`failover\` | the time without commits when the master dies or freezes |
