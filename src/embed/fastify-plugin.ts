@@ -5,7 +5,7 @@ import { ConfigError } from '../node/config/parsers.js';
 import { AppServer, checkServer } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { createLog } from './log.js';
-import { mount, rootOf } from './mount.js';
+import { mount } from './mount.js';
 import { NodeEdge } from './node-edge.js';
 import { checkedPrefix, type PaxmeshOptions } from './options.js';
 import { Runtime } from './runtime.js';
@@ -31,16 +31,14 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   app.addHook('onClose', () => runtime.close());
   await runtime.loaded;
   app.decorate('paxmesh', new EmbeddedNode(runtime));
-  const root = rootOf(app);
-  const close = root.close.bind(root) as (done?: () => void) => Promise<undefined>;
-  // Fastify has no hook that could drain the server: by the time `preClose` runs, it answers every request with 503.
-  root.close = ((done?: () => void) => {
-    const closed = server.end().then(() => close(done));
-    return done === undefined ? closed : undefined;
-  }) as typeof root.close;
   server.share(await mount(app, edge, prefix.slice(app.prefix.length), origins.length > 0));
-  // Fastify ends a start whose hooks take longer.
-  app.addHook('onReady', () => runtime.start((app.initialConfig.pluginTimeout ?? 0) / 2));
+  app.addHook('onReady', () => {
+    // `preClose` is too late to drain, because Fastify then answers every request with 503. `onClose` hooks run in reverse order, and
+    // Fastify has just added the one that begins its shutdown, so this one runs before it.
+    app.addHook('onClose', () => server.end());
+    // Fastify ends a start whose hooks take longer.
+    return runtime.start((app.initialConfig.pluginTimeout ?? 0) / 2);
+  });
   app.addHook('preClose', () => runtime.close());
 };
 
