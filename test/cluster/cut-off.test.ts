@@ -3,107 +3,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { WebSocket } from 'ws';
-import { continueGroup } from '../../src/engine/offline/continue-group.js';
-import { planRecovery } from '../../src/engine/offline/recover-group.js';
 import type { GroupStatus } from '../../src/engine/views.js';
-import { createStore } from '../../src/store/open-store.js';
 import { Simulation } from '../world/index.js';
 import { Cluster } from './cluster.js';
 import { eventually, pause } from './node-process.js';
+import { ENV, OPS, Servers } from './servers.js';
 
-const OPS = 'a-token-of-the-settings';
-const ENV = { PAXMESH_TOKENS: `ops:admin:${OPS}`, PAXMESH_TIMEOUT_MS: '10000' };
 const MINUTE = 60_000;
-
-interface Answer extends GroupStatus {
-  readonly outcome: string;
-  readonly detail: string;
-  readonly servers: readonly string[];
-  readonly token: string;
-  readonly plan: string;
-}
-
-class Servers {
-  readonly cluster: Cluster;
-  readonly #simulation: Simulation;
-
-  constructor(cluster: Cluster, simulation: Simulation) {
-    this.cluster = cluster;
-    this.#simulation = simulation;
-  }
-
-  /** `call`: the server, the method and the path. */
-  send(call: string, body?: object, token = OPS): Promise<Response> {
-    const [id = '', method = '', path] = call.split(' ');
-    const headers = { authorization: `Bearer ${token}`, ...(body && { 'content-type': 'application/json' }) };
-    return fetch(`${this.cluster.node(id).url}/v1${path}`, {
-      method,
-      headers,
-      ...(body && { body: JSON.stringify(body) }),
-    });
-  }
-
-  async ask(status: number, call: string, body?: object, token = OPS): Promise<Answer> {
-    const answer = await this.send(call, body, token);
-    const json = await answer.text();
-    assert.equal(answer.status, status, `${call}: ${json}`);
-    return JSON.parse(json || '{}') as Answer;
-  }
-
-  add(status: number, members: string, name = 'acme'): Promise<Answer> {
-    return this.ask(status, 'a POST /groups', { name, members: [...members] });
-  }
-
-  async members(group: string, role?: string): Promise<string> {
-    const { members = [] } = (await (await this.send(`a GET /groups/${group}`)).json()) as Partial<GroupStatus>;
-    const ids = members.flatMap((member) => ((role ?? member.role) === member.role ? member.id : []));
-    return ids.sort().join('');
-  }
-
-  async socket(id: string, path: string): Promise<WebSocket> {
-    const socket = new WebSocket(`${this.cluster.node(id).url}/v1${path}`, {
-      headers: { authorization: `Bearer ${OPS}` },
-    });
-    await once(socket, 'open');
-    return socket;
-  }
-
-  cutOff(ids: string): void {
-    for (const one of ids) {
-      for (const { id: other } of this.cluster.nodes.filter(({ id }) => !ids.includes(id))) {
-        this.#simulation.network.stop(one, other);
-        this.#simulation.network.stop(other, one);
-      }
-    }
-  }
-
-  reconnect(): void {
-    this.#simulation.network.heal();
-  }
-
-  async kill(ids: string): Promise<void> {
-    for (const id of ids) await this.cluster.node(id).kill();
-  }
-
-  async start(ids: string): Promise<void> {
-    for (const id of ids) this.cluster.node(id).start();
-    for (const id of ids) await this.cluster.node(id).untilReady();
-  }
-
-  /** Does what `paxmesh recover --group` does, on the simulated disk. */
-  async recover(self: string, name: string): Promise<void> {
-    const node = this.cluster.node(self);
-    const disk = this.#simulation.nodes.diskOf(node);
-    const store = await createStore(node.settings['PAXMESH_STORE'] ?? '', { node: self, allowUnsafe: true, disk });
-    const { identity } = await store.open();
-    const group = (await store.groups()).find((id) => id.startsWith(`${name}.`)) ?? assert.fail();
-    const options = { self, storeId: identity, url: null, newGid: '0123456789abcdef', atMs: Date.now() };
-    const recovery = (await planRecovery(store, group, options)) ?? assert.fail();
-    await continueGroup({ source: { store, identity }, others: [], recovery });
-    await store.close();
-  }
-}
 
 /** `others` join a, b and c. */
 function scene(name: string, others: string, work: (servers: Servers) => Promise<void>): void {
@@ -112,8 +18,9 @@ function scene(name: string, others: string, work: (servers: Servers) => Promise
     await simulation.run(async () => {
       const cluster = await Cluster.start({ env: ENV });
       try {
-        for (const id of others) await (await cluster.join(id, ENV, ['--join'])).untilReady();
-        await work(new Servers(cluster, simulation));
+        const servers = new Servers(cluster, simulation);
+        await servers.join(others);
+        await work(servers);
       } finally {
         await cluster.close();
       }

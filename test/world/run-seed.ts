@@ -1,4 +1,5 @@
 // Runs one seed: a cluster, one workload, and faults.
+import { GONE_MS } from '../../src/engine/limits.js';
 import { Cluster } from '../cluster/cluster.js';
 import { injectFaults } from './faults.js';
 import { Simulation } from './index.js';
@@ -56,6 +57,7 @@ async function runOnce(
   world.onNote = onNote ?? null;
   world.turnWatch = turnWatch;
   simulation.nodes.diskBytes = workload.diskBytes ?? Number.POSITIVE_INFINITY;
+  simulation.nodes.goneMs = workload.goneMs ?? GONE_MS;
   let scene: Scene | null = null;
   let failure: Report['failure'] = null;
   try {

@@ -20,6 +20,8 @@ export interface Workload {
   readonly diskBytes?: number;
   /** How long clients work and faults happen. Default: 20 seconds. */
   readonly busyMs?: number;
+  /** How long a server must be away to lose its vote. Twenty times later, it's forgotten. Default: GONE_MS. */
+  readonly goneMs?: number;
   /** Settings of each node. */
   readonly settings?: (id: string) => Readonly<Record<string, string>>;
 }
