@@ -190,8 +190,10 @@ function firstProblem(nodes: readonly ClusterNode[], ignored: readonly string[] 
   if (nodes.length === 0 && ignored.length === 0) return 'the cluster has no members yet';
   for (const node of nodes) {
     if (!node.reachable) return `${node.id} is down`;
-    const failed = failedChecks(node).find(({ name }) => !ignored.includes(name));
-    if (failed !== undefined) return `${node.id}: ${failed.name}: ${failed.detail}`;
+    for (const { group, checks } of node.groups) {
+      const failed = checks.find(({ ok, name }) => !ok && !ignored.includes(name));
+      if (failed !== undefined) return `node ${node.id}, group ${group}: ${failed.detail}`;
+    }
   }
   return null;
 }

@@ -90,9 +90,9 @@ describe('a client command', () => {
   test('names the group that a node cannot serve', async () => {
     status = 200;
     const checks = [{ name: 'jobs/quorum', ok: false, detail: 'the group is not created yet' }];
-    answer = JSON.stringify({ nodes: [{ id: 'b', reachable: true, groups: [{ checks }] }] });
+    answer = JSON.stringify({ nodes: [{ id: 'b', reachable: true, groups: [{ group: 'jobs', checks }] }] });
     const { stderr } = await paxmesh(['status', '--wait', '1ms'], { env });
-    assert.match(stderr, /not all nodes can serve: b: jobs\/quorum: the group is not created yet\n$/);
+    assert.match(stderr, /not all nodes can serve: node b, group jobs: the group is not created yet\n$/);
   });
 
   test('shows that the disk of another member is full', async () => {
