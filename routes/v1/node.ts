@@ -1,6 +1,7 @@
 // This node, and the whole cluster.
 import type { FastifyPluginAsync } from 'fastify';
 import { operations } from '../../src/http/operations.js';
+import { withPoolAddress, withPoolAddresses } from '../../src/http/pool-addresses.js';
 
 const nodeRoutes: FastifyPluginAsync = async (app) => {
   const on = operations(app, 'Node');
@@ -32,7 +33,10 @@ const nodeRoutes: FastifyPluginAsync = async (app) => {
       );
       return {
         role,
-        nodes: nodes.map((node) => ({ ...node, groups: node.groups.filter(({ group }) => isShown(group)) })),
+        nodes: nodes.map((node) => ({
+          ...withPoolAddress(app, node),
+          groups: node.groups.filter(({ group }) => isShown(group)).map((report) => withPoolAddresses(app, report)),
+        })),
         unreachableGroups: silent.map((name) => carriers.outline(name)),
       };
     },

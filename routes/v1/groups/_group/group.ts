@@ -2,6 +2,7 @@ import type { FastifyPluginAsync, FastifyRequest } from 'fastify';
 import type { GroupStatus } from '../../../../src/engine/views.js';
 import { operations } from '../../../../src/http/operations.js';
 import { masterFor } from '../../../../src/http/passed-on.js';
+import { withPoolAddresses } from '../../../../src/http/pool-addresses.js';
 import { GroupPatch } from '../../../../src/http/schemas/group.js';
 import { TimeoutQuery } from '../../../../src/http/schemas/parameters.js';
 import { invalidRequest, otherHistory } from '../../../../src/http/schemas/problem.js';
@@ -23,7 +24,7 @@ const groupRoutes: FastifyPluginAsync = async (app) => {
     summary: 'Get the status of a group',
     answers: { 200: ['As this node sees it, or else one that carries the group', 'GroupStatus'] },
     handler: (request) => {
-      const status = request.group.status();
+      const status = withPoolAddresses(app, request.group.status());
       return { ...status, master: masterFor(request, status.master) };
     },
   });
