@@ -3,6 +3,7 @@
 // are refused. A single token can only keep half of them busy, so that the others can still connect.
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import fp from 'fastify-plugin';
 import { PaxmeshError } from '../src/engine/errors.js';
@@ -55,6 +56,8 @@ export class Connections {
   /** Returns why there are too many clients for this request, or null. `token`: the name of the caller's token. */
   startRequest(socket: Socket, token: string | undefined): string | null {
     this.#idle.delete(socket);
+    // In an app, another server has accepted the connection. A request that is broken off only ends with it.
+    if (!this.#requests.has(socket) && !this.#clients.has(socket)) socket.once('close', () => this.release(socket));
     const requests = (this.#requests.get(socket) ?? 0) + 1;
     this.#requests.set(socket, requests);
     if (requests > PIPELINED_MAX) socket.destroy();
@@ -126,6 +129,8 @@ export class Connections {
 export function connectionCheck({ connections }: FastifyInstance): (request: FastifyRequest) => PaxmeshError | null {
   return (request) => {
     const { socket } = request.raw;
+    // Nothing would free the place of these. An injected request has no connection, and its stream is counted by `startStream`.
+    if (!(socket instanceof Duplex) || socket.destroyed) return null;
     const isEssential = request.routeOptions.config?.isEssential === true;
     if (isEssential && request.ws) {
       connections.release(socket);

@@ -143,7 +143,11 @@ scene('a server that restarts becomes ready although one of its groups has no ma
   await servers.ask(201, 'd POST /groups/main/proposals', {});
 });
 
-scene('a stream that was passed on ends on the carrier when its page is closed', 'd', async (servers) => {
+scene('a stream that was passed on ends on both servers when its page is closed', 'd', async (servers) => {
+  const connectionsMax = 10;
+  await (
+    await servers.cluster.join('e', { ...ENV, PAXMESH_CONNECTIONS_MAX: String(connectionsMax) }, ['--join'])
+  ).untilReady();
   await servers.add(201, 'd');
   const followers = async () => {
     const answer = await fetch(`${servers.cluster.node('d').url}/metrics`, {
@@ -151,13 +155,15 @@ scene('a stream that was passed on ends on the carrier when its page is closed',
     });
     return Number(/^paxmesh_feed_followers (\d+)/m.exec(await answer.text())?.[1]);
   };
-  const page = await servers.socket('a', '/socket');
-  page.send(JSON.stringify({ id: 1, path: '/groups/acme/kv?watch=true' }));
-  await once(page, 'message');
-  assert.equal(await followers(), 1);
-  page.close();
-  await pause(1000);
-  assert.equal(await followers(), 0);
+  for (let visit = 0; visit < connectionsMax; visit++) {
+    const page = await servers.socket('e', '/socket');
+    page.send(JSON.stringify({ id: 1, path: '/groups/acme/kv?watch=true' }));
+    assert.match(String(await once(page, 'message')), /"status":200/);
+    assert.equal(await followers(), 1);
+    page.close();
+    await pause(1000);
+    assert.equal(await followers(), 0);
+  }
 });
 
 scene('a feed that is passed on is told why it ends', 'de', async (servers) => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { createServer } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, it, test } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
@@ -82,6 +83,23 @@ describe('connections above the limit', () => {
     await (await feeds[0])?.body?.cancel();
     await until(() => edge.main.openFollowers < CONNECTIONS_MAX / 2);
     assert.equal((await call('page-token', '/v1/groups/main/events')).status, 200);
+  });
+
+  it('a token gets its connections back when clients leave the server of an app', async (t) => {
+    await edge.app.close();
+    const digest = createHash('sha256').update('page-token').digest();
+    edge = await buildEdge({ connectionsMax: CONNECTIONS_MAX, tokens: [{ name: 'page', role: 'read', digest }] });
+    await edge.app.ready();
+    const server = createServer(edge.app.routing).listen(0, '127.0.0.1');
+    t.after(() => server.close().closeAllConnections());
+    await once(server, 'listening');
+    const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1/groups/main/events`;
+    for (let visit = 0; visit < CONNECTIONS_MAX; visit++) {
+      const feed = await fetch(address, { headers: { authorization: 'Bearer page-token' } });
+      assert.equal(feed.status, 200);
+      await feed.body?.cancel();
+      await until(() => edge.main.openFollowers === 0);
+    }
   });
 
   it('a client that is refused while it sends gets its answer', async () => {
