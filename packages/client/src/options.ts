@@ -1,5 +1,9 @@
 import { PaxmeshError } from './errors.js';
 
+export const CALL_OPTIONS = { timeoutMs: true, signal: true } as const;
+export const READ_OPTIONS = { read: true, ...CALL_OPTIONS } as const;
+export const WRITE_OPTIONS = { idempotencyKey: true, ...CALL_OPTIONS } as const;
+
 /**
  * Throws invalid-request for a misspelled option, which would otherwise be ignored. The compiler only finds it in
  * TypeScript.
