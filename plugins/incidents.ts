@@ -17,16 +17,22 @@ interface Incident {
 export class Incidents {
   readonly #log: Pick<FastifyBaseLogger, 'warn' | 'error'>;
   readonly #open = new Map<ErrorCode, Incident>();
+  readonly #expected = new Set<ErrorCode>(['draining']);
 
   constructor(log: Pick<FastifyBaseLogger, 'warn' | 'error'>) {
     this.#log = log;
+  }
+
+  /** Failures with this code are no longer logged. */
+  expect(code: ErrorCode): void {
+    this.#expected.add(code);
   }
 
   /** Must be called every few seconds with all checks. Groups with the same problem share a line. */
   look(checks: readonly ReadyCheck[], now: number): void {
     const seen = new Set<ErrorCode>();
     for (const { name, ok, code, detail } of checks) {
-      if (code === null || code === 'draining' || seen.has(code)) continue;
+      if (code === null || this.#expected.has(code) || seen.has(code)) continue;
       seen.add(code);
       const incident = this.#open.get(code) ?? { since: now, seenAt: now, isLogged: false };
       this.#open.set(code, incident);

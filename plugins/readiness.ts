@@ -14,6 +14,7 @@ declare module 'fastify' {
 }
 
 interface Readiness {
+  readonly incidents: Pick<Incidents, 'expect'>;
   /** Adds a check that does not depend on a group. */
   add(check: () => ReadyCheck): void;
   /** `failed` is the first check that makes this node unready. */
@@ -37,11 +38,12 @@ export default fp(
       );
       return { checks, failed: checks.find(({ ok, code }) => !ok && !(hasServed && PASSING.includes(code))) };
     };
+    const incidents = new Incidents(app.log);
     app.decorate('readiness', {
+      incidents,
       check,
       add: (look) => void own.push(look),
     });
-    const incidents = new Incidents(app.log);
     const timer = setInterval(() => incidents.look(check().checks, performance.now()), CHECK_MS);
     timer.unref();
     app.addHook('onClose', async () => clearInterval(timer));

@@ -32,6 +32,9 @@ test('what is wrong with a node is one line in its log, however many groups it a
   assert.deepEqual(lines.splice(0), ['warn the log is being read']);
   pass(70, [full]);
   assert.deepEqual(lines.splice(0), ['warn add space', 'warn no-quorum is over', 'warn catching-up is over']);
+  incidents.expect('no-quorum');
+  pass(10, down);
+  assert.deepEqual(lines, [], 'a process that stops with all others expects to lose them');
 });
 
 test('an app without a logger still says on stderr what is wrong', async () => {

@@ -33,3 +33,16 @@ test('a group needs a name that can be part of an address', async () => {
   assert.equal(typed.statusCode, 201);
   assert.deepEqual(added, ['acme', 'of-curl']);
 });
+
+test('in a pool, each status has the address of the process that has claimed a node', async (t) => {
+  const claimed = 'http://10.0.0.7:8080';
+  edge.app.pool = { addressOf: () => claimed };
+  t.after(() => {
+    edge.app.pool = undefined;
+  });
+  const get = async (path: string) => (await edge.app.inject(`/v1${path}`)).json();
+  const { nodes } = await get('/cluster');
+  const views = [await get('/groups/main'), ...(await get('/groups')).groups, ...nodes[0].groups];
+  const urls = [...nodes, ...views.flatMap(({ members }) => members)].map(({ url }) => url);
+  assert.deepEqual(new Set(urls), new Set([claimed]));
+});
