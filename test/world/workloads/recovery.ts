@@ -5,6 +5,7 @@ import type { Scene, Workload } from '../scene.js';
 
 /** The former members get more writes than the recovered one does, even with those of the system. */
 const LOST_WRITES_MIN = 30;
+const STORED_MS = 1000;
 const PAUSE_MS_MAX = 3000;
 const SETTLE_MS = 15_000;
 
@@ -21,6 +22,8 @@ async function run(scene: Scene): Promise<void> {
   await servers.join('de');
   await servers.add(201, 'cde');
   await write('c', 'before');
+  // The votes of d and e may have chosen it, and a recovery only keeps what c has on its own disk.
+  await pause(STORED_MS);
   acknowledged.push('before');
   await servers.kill('c');
   for (let left = LOST_WRITES_MIN + random.below(LOST_WRITES_MIN); left > 0; left--) await write('d', 'lost');
