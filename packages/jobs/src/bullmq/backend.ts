@@ -23,8 +23,7 @@ import type {
   RetryOptions,
   WorkerOptions,
 } from 'bullmq';
-import { DONE, NO_LOCK, ObliterateRefusal, PORTION, UNFINISHED } from '../state/codes.js';
-import type { Part } from '../state/queries.js';
+import { DONE, NO_LOCK, ObliterateRefusal, type Part, PORTION, UNFINISHED } from '../state/codes.js';
 import { Calls } from './calls.js';
 import { Children, type Dependencies, type PageOptions } from './children.js';
 import { connect, type PaxmeshConnection, type QueuesClient } from './connection.js';

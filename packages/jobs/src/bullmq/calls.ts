@@ -2,8 +2,6 @@
 // and the arguments.
 import { setTimeout as pause } from 'node:timers/promises';
 import { PaxmeshError } from '@paxmesh/client';
-import type { CommandName } from '../state/commands.js';
-import type { QuestionName } from '../state/queries.js';
 import { CLOSED, type QueuesClient } from './connection.js';
 import { errorOf, type Refused } from './refusal.js';
 
@@ -26,7 +24,7 @@ export class Calls {
     this.#report = report;
   }
 
-  async do<Result>(command: CommandName, ...args: readonly unknown[]): Promise<Result> {
+  async do<Result>(command: string, ...args: readonly unknown[]): Promise<Result> {
     const { commands, workerCommands } = this.#connection;
     const json = this.#command(command, args);
     if (this.#report === undefined) return commands.do(json);
@@ -40,7 +38,7 @@ export class Calls {
   }
 
   /** Sends a command that takes a job. Throws if it fails, and must then be repeated with `do`. */
-  take<Result>(command: CommandName, ...args: readonly unknown[]): Promise<Result> {
+  take<Result>(command: string, ...args: readonly unknown[]): Promise<Result> {
     return this.#connection.takes.do(this.#command(command, args));
   }
 
@@ -51,14 +49,14 @@ export class Calls {
     return result;
   }
 
-  async ask<Answer>(question: QuestionName, ...args: readonly unknown[]): Promise<Answer> {
+  async ask<Answer>(question: string, ...args: readonly unknown[]): Promise<Answer> {
     return (await this.#connection.machine).read<Answer>(this.#question(question, args));
   }
 
   /**
    * Returns the answer as soon as it is not null, or null after `ms` or a minute. Throws if `stopWaiting` was called.
    */
-  async wait<Answer>(ms: number, question: QuestionName, ...args: readonly unknown[]): Promise<Answer | null> {
+  async wait<Answer>(ms: number, question: string, ...args: readonly unknown[]): Promise<Answer | null> {
     const { signal } = this.#waiting;
     try {
       // The node learns of new jobs anyway, so it need not ask the others first.

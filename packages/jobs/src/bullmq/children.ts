@@ -1,6 +1,6 @@
 // Reads the children of a job in a flow, in the forms that BullMQ expects.
 import type { DependenciesOpts, IQueueBackend, JobJson } from 'bullmq';
-import type { Part } from '../state/queries.js';
+import type { Part } from '../state/codes.js';
 import type { Calls } from './calls.js';
 import { ALL, allRows, type Range } from './rows.js';
 

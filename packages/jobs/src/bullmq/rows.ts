@@ -1,4 +1,4 @@
-import type { Part } from '../state/queries.js';
+import type { Part } from '../state/codes.js';
 
 /** Both ends are included. Negative numbers count from the end, as in Redis. */
 export interface Range {

@@ -38,3 +38,9 @@ export const Refusal = {
 
 /** Why `obliterate` had no effect. */
 export const ObliterateRefusal = { NotPaused: -1, HasActiveJobs: -2 } as const;
+
+/** The first of the requested rows. `total` is the size of the whole list. */
+export interface Part<Row> {
+  readonly total: number;
+  readonly rows: readonly Row[];
+}

@@ -88,7 +88,7 @@ function unlessRefused(job: Job | number, run: (job: Job) => unknown): unknown {
   return typeof job === 'number' ? job : (run(job) ?? DONE);
 }
 
-export const COMMANDS = {
+export const COMMANDS: Readonly<Record<string, Read>> = {
   addJobs: (given) => {
     const jobs = newJobs(given);
     return (at, queue) => jobs.map((job) => add(at, queue, job));
@@ -377,18 +377,14 @@ export const COMMANDS = {
   }),
 
   trimEvents: command({ max: atLeastZero }, ({ max }, _, queue) => queue.events.trimTo(max)),
-} satisfies Record<string, Read>;
-
-export type CommandName = keyof typeof COMMANDS;
-
-const READS: ReadonlyMap<string, Read> = new Map(Object.entries(COMMANDS));
+};
 
 /** Throws BadCommand. */
 export function readCommand(given: unknown): Command {
   if (!Array.isArray(given)) throw new BadCommand('a command is [name, queue, now, …]');
   const [name, queue, now, ...args]: readonly unknown[] = given;
   if (typeof name !== 'string') throw new BadCommand('a command must begin with its name');
-  const read = READS.get(name);
+  const read = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
   if (read === undefined) throw new BadCommand(`unknown command ${name.slice(0, 64)}`);
   return {
     name,

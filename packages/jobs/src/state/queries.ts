@@ -14,7 +14,7 @@ import {
 } from 'paxmesh/feature';
 import { finishedState } from './arguments.js';
 import { byPosition, id, key, number, queueKey } from './checks.js';
-import { Ending, NO_RATE_LIMIT, Refusal } from './codes.js';
+import { Ending, NO_RATE_LIMIT, type Part, Refusal } from './codes.js';
 import { isLocked, type Log, type State } from './job.js';
 import { Taken, WrittenJob } from './job-json.js';
 import type { Moment } from './moves.js';
@@ -24,12 +24,6 @@ import { heldWith, NO_JOB } from './working.js';
 
 type Asked = Pick<Moment, 'queues' | 'timeMs'>;
 type Answer = (queue: Queue, at: Asked) => unknown;
-
-/** The first of the requested rows. `total` is the size of the whole list. */
-export interface Part<Row> {
-  readonly total: number;
-  readonly rows: readonly Row[];
-}
 
 /** Maximum number of jobs, children or rows in one answer. */
 const PAGE = 10_000;
@@ -59,7 +53,7 @@ function question<Args>(checks: Checks<Args>, answer: (args: Args, queue: Queue,
   };
 }
 
-const QUESTIONS = {
+const QUESTIONS: Readonly<Record<string, Read>> = {
   /**
    * Returns when an idle worker can get a job, with 0 for now. Returns null if that is not before `before`, when the
    * worker looks again anyway. packages/jobs/src/http/queue-waits.ts makes sure that a new job wakes only one worker.
@@ -200,11 +194,7 @@ const QUESTIONS = {
   schedulers: question({ ...RANGE, ascending: flag }, ({ start, end, ascending }, queue) => {
     return rangeOf([queue.schedulerTimes], start, end, ascending).map(({ id, nextMillis }) => [id, nextMillis]);
   }),
-} satisfies Record<string, Read>;
-
-export type QuestionName = keyof typeof QUESTIONS;
-
-const READS: ReadonlyMap<unknown, Read> = new Map(Object.entries(QUESTIONS));
+};
 
 function writtenOf(job: Job | undefined): WrittenJob | null {
   return job === undefined ? null : new WrittenJob(job);
@@ -269,7 +259,7 @@ export function answer(queues: Queues, query: string, timeMs: Millis): unknown {
   const given: unknown = parsed(query);
   if (!Array.isArray(given)) throw new BadCommand('a query is [name, queue, …]');
   const [name, queue, ...args]: readonly unknown[] = given;
-  const read = READS.get(name);
+  const read = typeof name === 'string' && Object.hasOwn(QUESTIONS, name) ? QUESTIONS[name] : undefined;
   if (read === undefined) throw new BadCommand('unknown query');
   const asked = queueKey(queue, 'queue');
   return read(args)(queues.get(asked) ?? queues.empty(asked), { queues, timeMs });
