@@ -19,8 +19,9 @@ export interface RunningJob<Data = unknown> {
   readonly attemptsMade: number;
   readonly timestamp: number;
   /**
-   * Fires when this server stops, or another one has the job. Work that returns then is done. If it throws, or does not
-   * end within a second, another server begins it again.
+   * Fires when this server stops, can't reach a majority of the job's group, or has lost the job to another one. If the
+   * work then throws, it begins again, which doesn't count as an attempt. A server that stops waits a second for the work
+   * to end, and then leaves the job to the others.
    */
   readonly signal: AbortSignal;
   readonly step: RunStep;
