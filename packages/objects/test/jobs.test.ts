@@ -204,7 +204,8 @@ test('an update in a step is stored at once, and the step is done once although 
   const stats = node.shared('stats', { mails: 0, late: 0 });
   let sent = 0;
   let timer: NodeJS.Timeout | undefined;
-  const countLate = () => node.update(() => ++stats.late);
+  const late: Promise<number>[] = [];
+  const countLate = () => void late.push(node.update(() => ++stats.late));
   const mail = node.job('mail', async (_, { step }) => {
     const number = await step('send', async () => {
       sent += 1;
@@ -219,6 +220,7 @@ test('an update in a step is stored at once, and the step is done once although 
   // What was begun in the step goes on when the job has ended.
   await until('the late updates are stored', () => stats.late > 50);
   clearInterval(timer);
+  await Promise.all(late);
   assert.deepEqual([sent, stats.mails], [1, 2]);
 });
 
