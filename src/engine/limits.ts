@@ -62,7 +62,7 @@ export const HOLD_BACK_MS = 1500;
  */
 export const STAND_IN_MS = 1000;
 
-/** A process gives up what it holds when it has had no link to a majority for this long, and how often it checks that. */
+/** A process gives up what it holds in a group after this long without links to its majority, and checks that this often. */
 export const ALONE_MS = 1000;
 export const ALONE_CHECK_MS = 250;
 /**
