@@ -146,12 +146,13 @@ describe('segments: space', () => {
     const disk = new MemoryDisk();
     const store = new SegmentStore(disk, { segmentBytes });
     await store.open();
-    for (let instance = 0; instance < 10; instance++) await store.commit(one('lagging', record(instance, 'old')));
-    await store.commit(one('lagging', { type: 'begin', instance: 20, detachesBefore: 10 }));
-    for (let instance = 0; instance < 100; instance++) await store.commit(one('busy', record(instance, value)));
+    for (let instance = 0; instance < 100; instance++) {
+      await store.commit([...one('lagging', record(instance, 'old')), ...one('busy', record(instance, value))]);
+    }
+    await store.commit(one('lagging', { type: 'begin', instance: 200, detachesBefore: 100 }));
     await store.trim('busy', 99);
     assert.equal(disk.files.has(segmentFile(1)), false);
-    assert.equal((await store.read('lagging', 0, 100, 1e9)).length, 10);
+    assert.equal((await store.read('lagging', 0, 1000, 1e9)).length, 100);
     await store.close();
   });
 
