@@ -103,3 +103,18 @@ test('a quota that is smaller than a segment leaves room for the log', () =>
     assert.equal((await store.read('main', 0, 100, MEGABYTE)).length, 100);
     await store.close();
   }));
+
+test('a trim frees space at a quota that has no room to copy the rest of the log', () =>
+  new Simulation(1).run(async () => {
+    const disk = Object.assign(new LossyDisk(() => 0), { capacity: 48 * MEGABYTE, hiddenBytes: 1e12 });
+    const store = new SegmentStore(disk, { pause });
+    await store.open();
+    // Twice the quota, of which the log keeps a third.
+    for (let instance = 0; instance < 96; instance++) {
+      await store.commit(one('main', record(instance, 'x'.repeat(MEGABYTE))));
+      await store.trim('main', Math.max(instance - 15, 0));
+      await pause(100);
+    }
+    assert.equal((await store.read('main', 80, 100, 100 * MEGABYTE)).length, 16);
+    await store.close();
+  }));

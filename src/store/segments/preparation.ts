@@ -54,6 +54,7 @@ export class Preparation implements SegmentFiles {
   }
 
   async begin(number: number, bytes: number): Promise<DiskFile> {
+    this.#options.sizes.grow();
     if (this.#options.sizes.isShrunk) await this.#removeLarge();
     const prepared = await this.#openNext();
     await this.#disk.rename(prepared.path, segmentFile(number));

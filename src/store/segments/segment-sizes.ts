@@ -3,24 +3,32 @@ import type { Quota } from './quota.js';
 const SEGMENT_BYTES_MIN = 1024 * 1024;
 /** Space is given back by segments, so a small disk has small ones. */
 const SEGMENTS_PER_DISK = 64;
-/** A small store prepares little, because a quota that it doesn't know yet may be smaller than a segment. */
+/** A small store has small segments, too, and prepares little, because it may be close to a quota that it doesn't know yet. */
+const SEGMENTS_PER_STORE = 4;
+const FIRST_SEGMENT_BYTES = 8 * 1024 * 1024;
 const AHEAD_SHARE = 1 / 5;
 const FIRST_AHEAD_BYTES = 4 * 1024 * 1024;
 const AHEAD_BYTES_MIN = 128 * 1024;
 
-/** The sizes of a store's files, which shrink if it reaches a quota. */
+/** The sizes of a store's files, which grow with it, and shrink if it reaches a quota. */
 export class SegmentSizes {
   readonly #quota: Quota;
   readonly #usualBytes: number;
+  #grownBytes = FIRST_SEGMENT_BYTES;
 
-  /** `usualBytes` is the size of a segment without a quota. */
+  /** `usualBytes` is the size of a segment in a large store without a quota. */
   constructor(quota: Quota, usualBytes: number) {
     this.#quota = quota;
     this.#usualBytes = usualBytes;
   }
 
   get segmentBytes(): number {
-    return this.isShrunk ? Math.min(segmentBytesFor(this.#quota.bytes), this.#usualBytes) : this.#usualBytes;
+    return Math.min(this.isShrunk ? segmentBytesFor(this.#quota.bytes) : this.#grownBytes, this.#usualBytes);
+  }
+
+  /** Called only when a segment begins, because a commit would have to wait for a file that suddenly needs to be larger. */
+  grow(): void {
+    this.#grownBytes = Math.max(this.#grownBytes, Math.floor(this.#quota.bytes / SEGMENTS_PER_STORE));
   }
 
   /** How much space is prepared ahead of the log. */
