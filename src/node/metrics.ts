@@ -1,15 +1,21 @@
 // Metrics of the parts that no route uses: where the time of a commit goes, and the traffic between the nodes.
 import type { FastifyInstance } from 'fastify';
+import type { LogStore } from '../engine/log-store.js';
 import type { PaxosNode } from '../engine/node/node.js';
 import type { Traffic } from '../net/link.js';
 import type { Mesh } from '../net/mesh.js';
 import type { EventLoopDelay } from './event-loop-delay.js';
 
+interface Measured {
+  readonly node: PaxosNode;
+  readonly store: Pick<LogStore, 'space'>;
+  readonly mesh: Mesh | null;
+  readonly delay: EventLoopDelay;
+}
+
 export function addNodeMetrics(
   { metrics }: Pick<FastifyInstance, 'metrics'>,
-  node: PaxosNode,
-  mesh: Mesh | null,
-  delay: EventLoopDelay,
+  { node, store, mesh, delay }: Measured,
 ): void {
   metrics.add({
     name: 'paxmesh_commit_phase_seconds',
@@ -17,7 +23,7 @@ export function addNodeMetrics(
     help: 'Time of values proposed by this node, by phase: queue, sync, vote, apply',
     read: () =>
       node.groupNames.flatMap((group) =>
-        Object.entries(node.group(group)?.components.rounds.phases ?? {}).map(
+        Object.entries(node.group(group)?.rounds.phases ?? {}).map(
           ([phase, times]) => [{ group, phase }, times] as const,
         ),
       ),
@@ -26,10 +32,7 @@ export function addNodeMetrics(
     name: 'paxmesh_group_state_differences_total',
     type: 'counter',
     help: 'How often the state of this node differed from that of another node',
-    read: () =>
-      node.groupNames.map(
-        (group) => [{ group }, node.group(group)?.components.corruptionCheck.differences ?? 0] as const,
-      ),
+    read: () => node.groupNames.map((group) => [{ group }, node.group(group)?.differences ?? 0] as const),
   });
   metrics.add({
     name: 'paxmesh_store_sync_seconds',
@@ -47,7 +50,7 @@ export function addNodeMetrics(
   metrics.gauge('paxmesh_state_bytes', 'Memory used by the state of all groups', () => memory.stateBytes);
   metrics.gauge('paxmesh_state_bytes_max', 'Memory limit for the state on this node', () => memory.stateBytesMax);
   metrics.gauge('paxmesh_store_used_ratio', 'Share of the disk or of maxmemory that is in use', () => {
-    const { total, free } = node.main.components.store.space;
+    const { total, free } = store.space;
     return Number.isFinite(total) ? 1 - free / total : 0;
   });
   if (mesh === null) return;

@@ -11,7 +11,7 @@ const TTL_MS = 60_000;
 /** Returns a function that says whether a node's copy of a group has taken this process for dead. */
 function watchEnd({ mock }: TestContext, group: GroupApi, process: string | undefined): () => boolean {
   assert.ok(group instanceof Group);
-  const ended = mock.method(group.components.replicated.features, 'processEnded');
+  const ended = mock.method(group.replicated.features, 'processEnded');
   return () => ended.mock.calls.some((call) => call.arguments[0] === process);
 }
 

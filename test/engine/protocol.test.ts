@@ -17,7 +17,7 @@ async function servers(first: Readonly<Record<NodeId, number>> = {}, options: Cl
     return { oldest: Math.max(newest - 1, 1), newest };
   };
   const cluster = await Cluster.start({ protocols, ...options });
-  const main = (id: NodeId) => cluster.node(id).main.components;
+  const main = (id: NodeId) => cluster.node(id).main;
   const write = (id: NodeId) => cluster.result(cluster.group(id).proposals.submit(VALUE));
   const restart = (id: NodeId, release: number) => {
     cluster.kill(id);
@@ -183,7 +183,7 @@ test('a group on upgraded servers, even a new one, waits for the other servers a
     const group = cluster.node('a').group(name);
     assert.ok(group !== undefined);
     await cluster.result(group.proposals.submit(VALUE));
-    return group.components.replicated.metadata.protocol;
+    return group.replicated.metadata.protocol;
   };
   await deploy('ab', 2);
   await cluster.run(LEASE_MS * 2);
@@ -235,7 +235,7 @@ test("no write of an upgrade takes longer than one at the master's death", async
     }
     await cluster.run(VERSION_PAUSE_MS - 31_000);
     for (const until = cluster.time.now + 2000; cluster.time.now < until; await cluster.run(100)) await timed('a');
-    assert.equal(cluster.node('a').main.components.replicated.protocol, release);
+    assert.equal(cluster.node('a').main.replicated.protocol, release);
     return slowest;
   };
   assert.ok((await slowestWrite(2)) <= (await slowestWrite(1)));

@@ -118,6 +118,6 @@ test('two nodes that differ report it and keep working', async () => {
   await test.cluster.run(2000);
   for (const id of ['a', 'b']) {
     assert.equal(test.cluster.group(id).status().halted, null);
-    assert.equal(test.cluster.node(id).group('main')?.components.corruptionCheck.differences, 1);
+    assert.equal(test.cluster.node(id).group('main')?.differences, 1);
   }
 });

@@ -5,6 +5,7 @@ import type { NodeId } from '../../src/core/ids.js';
 import type { Membership } from '../../src/core/membership.js';
 import { Random } from '../../src/core/random.js';
 import type { Input } from '../../src/core/replica.js';
+import type { Components } from '../../src/engine/group/create-components.js';
 import { Group } from '../../src/engine/group/group.js';
 import type { GroupOptions } from '../../src/engine/group/group-options.js';
 import { MasterCounts } from '../../src/engine/group/lease/master-counts.js';
@@ -21,6 +22,7 @@ import type { GroupLimits } from '../../src/state/limits.js';
 import type { StateMachine } from '../../src/state/state-machine.js';
 import { TableState } from '../../src/state/table-state.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { componentsOf } from '../sim/components.js';
 import { VirtualClock } from '../sim/virtual-clock.js';
 import { CommitDisk, SimDisk } from '../sim/world/disk.js';
 import { VirtualTime } from '../simulated/virtual-time.js';
@@ -71,7 +73,7 @@ class BlockStore extends SegmentStore {
 
 export class TestGroup {
   readonly group: Group;
-  readonly components: Omit<GroupOptions, keyof Group['components']> & Group['components'];
+  readonly components: Omit<GroupOptions, keyof Components> & Components;
   readonly disk: SimDisk;
   readonly store: SegmentStore;
   readonly time = new VirtualTime();
@@ -162,7 +164,7 @@ export class TestGroup {
       fatal: (error) => this.errors.push(error),
     };
     this.group = new Group(given);
-    this.components = { ...given, ...this.group.components };
+    this.components = { ...given, ...componentsOf(this.group) };
     this.components.health.loaded();
   }
 

@@ -30,6 +30,7 @@ interface Uses {
     readonly groups: readonly string[];
     readonly leaseMs: Millis;
     readonly timeoutMs: Millis;
+    readonly goneMs?: Millis | undefined;
   };
   readonly version: string;
   /** Users' machines that other groups cannot have. */
@@ -67,7 +68,7 @@ export class Fleet {
     this.#node = node;
     this.removals = new Removals(own);
     this.readers = new Readers(own);
-    this.places = new Places(ofServer);
+    this.places = new Places({ ...ofServer, goneMs: settings.goneMs });
     this.reconciler = new GroupReconciler({ ...ofServer, stored: new StoredGroups(store, loop) });
     this.carriers = new Carriers({
       ...ofServer,
@@ -78,8 +79,8 @@ export class Fleet {
     });
     const { places, removals, reconciler, carriers } = this;
     this.groups = new Groups({ ...ofServer, places, removals, reconciler, carriers });
-    const protocol = () => main().components.replicated.protocol;
-    this.#backups = { node: id, version, protocol, clock, calls, carriers, group };
+    const protocol = () => main().replicated.protocol;
+    this.#backups = { budget: loop.budget, node: id, version, protocol, clock, calls, carriers, group };
     serveBackups(this.#backups);
   }
 
@@ -125,7 +126,7 @@ export class Fleet {
   /** The settings name groups only for a new cluster, so a difference is worth a warning. */
   #warnOfUnknownGroups(): void {
     const { settings, trace, main } = this.#node;
-    const unknown = settings.groups.filter((name) => !main().components.replicated.groups.has(name));
+    const unknown = settings.groups.filter((name) => !main().replicated.groups.has(name));
     if (unknown.length === 0) return;
     const detail = `PAXMESH_GROUPS names groups that this cluster does not have: ${unknown.join(', ')}; remove them from the settings, or add them with: paxmesh groups add NAME`;
     trace({ name: 'groups-differ', level: 'warn', facts: { detail } });

@@ -244,15 +244,15 @@ export class GroupReconciler {
 
   /** Only the group's own log proves that it doesn't count on this node, because its master may have old news from `main`. */
   #leave(group: Group, { places }: AddedGroup): void {
-    const { replica, components } = group;
+    const { replica, health, replicated } = group;
     const isMember = replica === null || memberOf(replica.membership, this.#node.self) !== undefined;
-    if (isMember && (replica === null || components.health.missingThrough === null)) {
+    if (isMember && (replica === null || health.missingThrough === null)) {
       // The members that this node knows may all have left, too.
-      for (const peer of idsOf(places ?? [])) components.loop.input({ type: 'connected', peer });
+      for (const peer of idsOf(places ?? [])) group.askForLog(peer);
       this.#lookAgain();
       return;
     }
-    this.#leaving.set(group.id, { keepsLog: components.replicated.machineWithoutSnapshot !== null });
+    this.#leaving.set(group.id, { keepsLog: replicated.machineWithoutSnapshot !== null });
     this.#node.running.end(group);
   }
 
@@ -282,6 +282,6 @@ export class GroupReconciler {
   }
 
   get #listed(): GroupsMachine {
-    return this.#node.main().components.replicated.groups;
+    return this.#node.main().replicated.groups;
   }
 }

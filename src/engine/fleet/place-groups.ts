@@ -22,7 +22,9 @@ export function serversOf({
   reports,
   settings: { goneMs = GONE_MS },
   tracker,
-}: Pick<GroupComponents, 'clock' | 'reports' | 'settings' | 'tracker'>): Servers {
+}: Pick<GroupComponents, 'clock' | 'reports' | 'tracker'> & {
+  readonly settings: Pick<GroupComponents['settings'], 'goneMs'>;
+}): Servers {
   const main = tracker.current;
   const presenceOf = (id: NodeId): Presence => {
     if (tracker.isLive(id)) return tracker.isStopping(id) ? 'stopping' : 'up';

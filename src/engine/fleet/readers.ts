@@ -81,6 +81,6 @@ export class Readers {
   }
 
   get #groups(): readonly AddedGroup[] {
-    return this.#node.main().components.replicated.groups.list.added;
+    return this.#node.main().replicated.groups.list.added;
   }
 }

@@ -55,7 +55,7 @@ export class Removals {
 
   /** Returns the task of `main`'s master that frees the names of removed groups, once their servers have heard of it. */
   task(): MasterTask {
-    const unconfirmed = () => this.#node.main().components.replicated.groups.list.unconfirmed;
+    const unconfirmed = () => this.#node.main().replicated.groups.list.unconfirmed;
     let isLooking = false;
     const done = () => {
       isLooking = false;
@@ -70,7 +70,7 @@ export class Removals {
   }
 
   async #freeNames(groups: readonly UnconfirmedRemoval[]): Promise<void> {
-    const { tracker, proposals } = this.#node.main().components;
+    const { tracker, proposals } = this.#node.main();
     const aware = new Set<NodeId>();
     await this.#unaware(Math.max(...groups.map(({ instance }) => instance)), groups, aware);
     const confirmed = groups.filter((group) => unawareOf(group, tracker.current, aware).length === 0);
@@ -81,7 +81,7 @@ export class Removals {
 
   /** Asks the servers that aren't in `aware` yet, adds those that have the instance, and returns those that the groups still need. */
   async #unaware(instance: InstanceId, groups: readonly Carried[], aware: Set<NodeId>): Promise<readonly NodeId[]> {
-    const { tracker } = this.#node.main().components;
+    const { tracker } = this.#node.main();
     const ask = async (id: NodeId): Promise<void> => {
       if (!aware.has(id) && (await this.#hasApplied(id, instance))) aware.add(id);
     };

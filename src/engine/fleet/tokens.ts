@@ -18,17 +18,17 @@ export class Tokens {
   }
 
   get list(): readonly StoredToken[] {
-    return this.#main.components.replicated.tokens.list;
+    return this.#main.replicated.tokens.list;
   }
 
   /** `digest`: SHA-256 of the token in hexadecimal digits. */
   find(digest: string): StoredToken | undefined {
-    return this.#main.components.replicated.tokens.find(digest);
+    return this.#main.replicated.tokens.find(digest);
   }
 
   /** Throws store-unavailable if a token may have been removed without this node knowing. */
   mustBeCurrent(): void {
-    const { health } = this.#main.components;
+    const { health } = this.#main;
     if (health.isStoreAway) throw health.staleness();
   }
 
@@ -56,7 +56,7 @@ export class Tokens {
   async remove(name: string, options: RepeatableOptions = {}): Promise<void> {
     const { instanceId, result } = await this.#propose({ op: 'remove', name }, options);
     const { group } = result as Pick<StoredToken, 'group'>;
-    const { added } = this.#main.components.replicated.groups.list;
+    const { added } = this.#main.replicated.groups.list;
     const reached = added.filter((each) => group === null || each.name === group);
     const main = { places: null, movesFrom: [] };
     await this.#removals.confirm(`the token ${name}`, instanceId, [main, ...reached], options.timeoutMs);

@@ -85,14 +85,14 @@ export class LocalGroups implements RunningGroups {
   async open({ id, name, gid, members, former }: AddedGroup): Promise<void> {
     const configured: Membership = { gid, version: -1, members };
     const group = this.#create({ id, name, configured, machines: this.#machinesFor(name) });
-    if (former > 0) group.components.replicated.reuseName(gid, former);
-    group.components.ids.continueFrom(this.#unusedNumbers.get(id) ?? 0);
+    if (former > 0) group.replicated.reuseName(gid, former);
+    group.ids.continueFrom(this.#unusedNumbers.get(id) ?? 0);
     this.#opening.add(group);
     try {
       await group.load();
       // The group may have been removed during the wait.
       if (this.#byId.get(id) !== group) return group.close();
-      group.components.loop.writeVariable(FIRST_MEMBERS, configured);
+      group.writeVariable(FIRST_MEMBERS, configured);
     } catch (error) {
       this.end(group);
       throw error;
@@ -114,8 +114,8 @@ export class LocalGroups implements RunningGroups {
     this.#node.loop.remove(group);
     this.#byId.delete(group.id);
     this.#formerGids.add(group.gid);
-    const hasMoved = this.#byId.get(MAIN)?.components.replicated.groups.find(group.id) !== undefined;
-    if (hasMoved) this.#unusedNumbers.set(group.id, group.components.ids.unusedNumber);
+    const hasMoved = this.#byId.get(MAIN)?.replicated.groups.find(group.id) !== undefined;
+    if (hasMoved) this.#unusedNumbers.set(group.id, group.ids.unusedNumber);
     if (this.#byName.get(group.name) === group) this.#byName.delete(group.name);
     this.#masterCounts.changed(group.name, null);
     group.remove(hasMoved);
@@ -128,7 +128,7 @@ export class LocalGroups implements RunningGroups {
     const lost: string[] = [];
     for (const group of this.#byId.values()) {
       const hadQuorumAt = this.#hadQuorumAt.get(group);
-      const isSafe = group.process === undefined || group.components.tracker.hasQuorum();
+      const isSafe = group.process === undefined || group.tracker.hasQuorum();
       if (isSafe || hadQuorumAt === undefined) this.#hadQuorumAt.set(group, now);
       else if (now - hadQuorumAt >= ALONE_MS) lost.push(group.name);
     }
@@ -165,7 +165,7 @@ export class LocalGroups implements RunningGroups {
       limits: settings.limits,
       firstGroups: settings.groups,
       machines: allMachines(features, machines, memory, () => clock.now()),
-      main: this.#byId.get(MAIN)?.components,
+      main: this.#byId.get(MAIN),
       store,
       transport,
       clock,

@@ -35,7 +35,7 @@ interface MemberReport extends Address {
 interface Group {
   readonly id: GroupId;
   readonly members: Pick<Members, 'list'>;
-  readonly components: { readonly rounds: RoundLog };
+  readonly rounds: Pick<RoundLog, 'read'>;
   status(): GroupStatus;
   ready(): readonly ReadyCheck[];
 }
@@ -188,7 +188,7 @@ export class ClusterStatus {
   #report([id, roundsAfter]: Question): Report {
     const group = this.#options.groups.get(id);
     if (group === undefined) return null;
-    if (roundsAfter !== null) return group.components.rounds.read(roundsAfter);
+    if (roundsAfter !== null) return group.rounds.read(roundsAfter);
     const { version, protocol, clock, eventLoopDelayMs, memory, ready, unlinkedMs } = this.#options;
     return {
       version,
