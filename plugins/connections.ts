@@ -56,7 +56,7 @@ export class Connections {
   /** Returns why there are too many clients for this request, or null. `token`: the name of the caller's token. */
   startRequest(socket: Socket, token: string | undefined): string | null {
     this.#idle.delete(socket);
-    // In an app, another server has accepted the connection. A request that is broken off only ends with it.
+    // In an app, another server has accepted the connection. An aborted request only ends when that closes.
     if (!this.#requests.has(socket) && !this.#clients.has(socket)) socket.once('close', () => this.release(socket));
     const requests = (this.#requests.get(socket) ?? 0) + 1;
     this.#requests.set(socket, requests);
@@ -129,7 +129,7 @@ export class Connections {
 export function connectionCheck({ connections }: FastifyInstance): (request: FastifyRequest) => PaxmeshError | null {
   return (request) => {
     const { socket } = request.raw;
-    // Nothing would free the place of these. An injected request has no connection, and its stream is counted by `startStream`.
+    // Not counted, because nothing would release their slots. An injected request has no connection, and its stream is counted by `startStream`.
     if (!(socket instanceof Duplex) || socket.destroyed) return null;
     const isEssential = request.routeOptions.config?.isEssential === true;
     if (isEssential && request.ws) {

@@ -9,6 +9,8 @@ import { ballot, one, record } from '../../src/conformance/log-store-world.js';
 import { StoreUnusable } from '../../src/engine/errors.js';
 import type { DiskFile, OpenMode } from '../../src/store/segments/disk.js';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
+import { LogReader } from '../../src/store/segments/log-reader.js';
+import { LogWriter } from '../../src/store/segments/log-writer.js';
 import { MemoryDisk, type MemoryFiles } from '../../src/store/segments/memory-disk.js';
 import { segmentFile } from '../../src/store/segments/segment.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
@@ -313,5 +315,49 @@ test('a record is found although it is written to another place while the log is
     found.map(({ instance }) => instance),
     [0, 1],
   );
+  await store.close();
+});
+
+test('a compaction that waits during a failure does not write to the reopened store', async (t) => {
+  const store = new SegmentStore(new MemoryDisk(), { segmentBytes: 128 * 1024 });
+  await store.open();
+  for (let instance = 0; instance < 100; instance++) {
+    await store.commit([
+      ...one('main', record(instance, 'x'.repeat(20_000))),
+      ...one('idle', record(instance, 'x'.repeat(3000))),
+    ]);
+  }
+  const { records } = LogReader.prototype;
+  const reads: (() => void)[] = [];
+  const held = t.mock.method(
+    LogReader.prototype,
+    'records',
+    async function* (this: LogReader, ...args: Parameters<typeof records>) {
+      await new Promise<void>((resolve) => reads.push(resolve));
+      yield* records.apply(this, args);
+    },
+  );
+  // The second trim waits for the pass of the first, and then wants one of its own.
+  const trims = [store.trim('main', 90)];
+  while (reads.length === 0) await setTimeout(5);
+  trims.push(store.trim('main', 95));
+  await store.commit(one('main', record(100, 'x')));
+  t.mock.method(LogWriter.prototype, 'append', () => Promise.reject(new Error('EIO')), { times: 1 });
+  await assert.rejects(store.commit(one('main', record(101, 'x'))), /EIO/);
+  const opened = store.open();
+  await setTimeout(20);
+  reads.shift()?.();
+  await opened;
+  await store.commit(one('main', { type: 'promise', ballot: ballot(9) }, record(101, 'x')));
+  held.mock.restore();
+  for (const resume of reads) {
+    resume();
+    await setTimeout(20);
+  }
+  await Promise.all(trims);
+  assert.equal(store.isBroken, false);
+  await store.open();
+  const { last, promised, damage } = await store.load('main');
+  assert.deepEqual([last?.instance, promised.round, damage], [101, 9, []]);
   await store.close();
 });

@@ -162,7 +162,7 @@ export class Call<Sent, Result extends object> {
       return;
     }
     this.#given.failed?.(reply);
-    // The log has decided this for all attempts, even if the outcome is unknown.
+    // This error comes from the log, so no other attempt can still be applied.
     if (reply.code === 'machine-failed') this.#uncertain = 0;
     else if (reply.outcome !== 'unknown') this.#uncertain -= 1;
     const before = this.#lastError ?? reply;

@@ -56,7 +56,7 @@ export class GroupCopy {
    */
   #following: { readonly reader: SharedReader; readonly forget: () => void } | 'not-yet' | 'paused' = 'not-yet';
   #version = 0;
-  /** How many things of the app need the group: see `hold`. */
+  /** Number of holders that keep the group on this node: see `hold`. */
   #holders = 0;
   readonly #collected = new FinalizationRegistry<null>(() => this.#holders--);
   /** Whether the app has used the group since the last `renew`. */

@@ -6,6 +6,7 @@ import { poll } from '../sleep.js';
 import type { GroupComponents } from './group-components.js';
 import { type CorruptionCheck, STOPPED_VARIABLE } from './guards/corruption-check.js';
 import type { GroupHealth } from './guards/group-health.js';
+import type { MissedResults } from './proposals/missed-results.js';
 import type { ProposalQueue } from './proposals/proposal-queue.js';
 
 /** What this component uses. */
@@ -13,6 +14,7 @@ interface Uses
   extends Pick<GroupComponents, 'clock' | 'lease' | 'logCache' | 'loop' | 'placement' | 'self' | 'tracker'> {
   readonly corruptionCheck: CorruptionCheck;
   readonly health: GroupHealth;
+  readonly missed: MissedResults;
   readonly queue: ProposalQueue;
 }
 
@@ -79,9 +81,10 @@ export class Shutdown {
 
   /** Refuses new proposals, and fails those that are waiting. */
   abandonCallers(): void {
-    const { health, queue } = this.#group;
+    const { health, missed, queue } = this.#group;
     health.draining = true;
     queue.abandon('draining', SHUTTING_DOWN);
+    missed.abandon();
   }
 
   /** A failure of the store is reported elsewhere, and one that hangs must not keep the node from stopping. */

@@ -48,6 +48,7 @@ export class Compaction {
   #running: Promise<void> | null = null;
   #failure: string | null = null;
   #wasTight = false;
+  #isStopped = false;
 
   constructor(log: OpenLog, store: CompactedStore) {
     this.#log = log;
@@ -61,6 +62,7 @@ export class Compaction {
 
   /** Starts a pass in the background, unless one is running. */
   start(): void {
+    if (this.#isStopped) return;
     this.#running ??= this.#pass().then(
       () => this.#ended(null),
       (error: unknown) => this.#ended(messageOf(error)),
@@ -81,8 +83,9 @@ export class Compaction {
     await this.#running;
   }
 
-  /** Resolves when the running pass has ended. */
-  async settle(): Promise<void> {
+  /** Resolves when the running pass has ended. No other one begins, because the next opening owns the files. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
     await this.#running;
   }
 

@@ -25,3 +25,21 @@ test('a renewal does not wait behind a burst of large values, on any node', asyn
     assert.ok(before <= 200, `${before} of 1000 values went before the renewal to ${id}`);
   }
 });
+
+test('renewals do not overtake the earlier commands of their own call', async () => {
+  const cluster = await Cluster.start();
+  const { proposals } = cluster.group(cluster.master);
+  const acquire = command('lock', { op: 'acquire', name: 'printer', owner: 'ada', ttlMs: 5000 });
+  const { fence } = (await cluster.result(proposals.submit(acquire))).result as { readonly fence: number };
+  const renewals = Array.from({ length: 250 }, () =>
+    command('lock', { op: 'renew', name: 'printer', fence, ttlMs: 5000 }),
+  );
+  for (const commands of [renewals, [command('log', {}), ...renewals]]) {
+    const answers = (await cluster.result(proposals.submitEach(commands))) as Committed[];
+    const positions = answers.map(({ instanceId, index }) => instanceId * 1000 + index);
+    assert.deepEqual(
+      positions,
+      positions.toSorted((one, other) => one - other),
+    );
+  }
+});

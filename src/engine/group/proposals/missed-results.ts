@@ -1,5 +1,5 @@
 // A node that installs a checkpoint skips instances, which can hold commands of its callers. It then proposes them again, and only sees
-// their copies being refused. This class finds the first ones in the kept log, so that the callers learn what became of them.
+// their copies being refused. This class finds the original commands in the kept log and reports their outcomes.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
@@ -43,7 +43,7 @@ interface Request {
   /** The first instance that can have its commands. */
   readonly from: InstanceId;
   readonly deadline: Millis;
-  answer(found: Found): void;
+  answer(found: Found | null): void;
 }
 
 export class MissedResults {
@@ -51,7 +51,8 @@ export class MissedResults {
   readonly #log: Pick<KeptValues, 'firstKept' | 'read'>;
   /** They share the next search, because thousands of calls can have missed the same instances. */
   #waiting: Request[] = [];
-  #isSearching = false;
+  /** Those of the running search, or null. */
+  #searching: readonly Request[] | null = null;
 
   constructor(group: Uses, log: Pick<KeptValues, 'firstKept' | 'read'>) {
     this.#group = group;
@@ -75,40 +76,46 @@ export class MissedResults {
     };
   }
 
+  /** Ends the search, and tells its callers that their outcomes are unknown. */
+  abandon(): void {
+    for (const { answer } of [...(this.#searching ?? []), ...this.#waiting.splice(0)]) answer(null);
+    this.#searching &&= [];
+  }
+
   /** Resolves with null at the deadline. */
   #find(from: InstanceId, deadline: Millis): Promise<Found | null> {
     const { clock, fatal } = this.#group;
     return new Promise((resolve) => {
       const timer = clock.after(Math.max(0, deadline - clock.now()), () => resolve(null));
-      const answer = (found: Found) => {
+      const answer = (found: Found | null) => {
         timer.cancel();
         resolve(found);
       };
       this.#waiting.push({ from, deadline, answer });
-      if (!this.#isSearching) this.#answerAll().catch(fatal);
+      if (this.#searching === null) this.#answerAll().catch(fatal);
     });
   }
 
   async #answerAll(): Promise<void> {
-    this.#isSearching = true;
     while (this.#waiting.length > 0) {
       const requests = this.#waiting;
       this.#waiting = [];
+      this.#searching = requests;
       const from = requests.reduce((lowest, { from }) => Math.min(lowest, from), Number.POSITIVE_INFINITY);
       const until = requests.reduce((latest, { deadline }) => Math.max(latest, deadline), 0);
       const found = await this.#search(from, until);
       if (found !== null) for (const { answer } of requests) answer(found);
     }
-    this.#isSearching = false;
+    this.#searching = null;
   }
 
-  /** Returns the results of this node's commands in the applied instances from `from` on, or null if that takes until `until`. */
+  /** Returns the results of this node's commands in the applied instances from `from` on, or null if the deadline passes first. */
   async #search(from: InstanceId, until: Millis): Promise<Found | null> {
     const { clock, replicated } = this.#group;
     const through = replicated.applied;
     const found = new Map<number, CallerResult>();
     for (let next = from; Math.max(next, this.#log.firstKept) <= through; ) {
-      if (clock.now() >= until) return null;
+      if (clock.now() >= until || this.#searching?.length === 0) return null;
       next = Math.max(next, this.#log.firstKept);
       const entries = await this.#read(next, Math.min(PAGE_INSTANCES, through - next + 1));
       for (const entry of entries) this.#collect(entry, found);
@@ -160,5 +167,8 @@ function isCopy({ outcome }: CallerResult): boolean {
 }
 
 function timeout(): PaxmeshError {
-  return new PaxmeshError('proposal-timeout', 'timed out before this node could read the instance that has the value');
+  return new PaxmeshError(
+    'proposal-timeout',
+    'this node could not look up the result in time; the command might have been applied',
+  );
 }
