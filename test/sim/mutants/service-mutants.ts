@@ -22,7 +22,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'move-keeps-candidacy': [/\?\? \w+\(member\)/, '?? member.role'] },
     'one-membership',
     'members-at-random',
-    21,
+    67,
   ),
   mutant(
     'a replacement gains and takes a vote in one step',
@@ -71,7 +71,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'standbys-catch-up': [' && hasCaughtUp', ''] },
     'promoted-has-caught-up',
     'standbys',
-    14,
+    4,
   ),
   mutant(
     'a standby takes the vote of another node in one step',
@@ -85,7 +85,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     { 'silent-voters-are-away': instead('return true;') },
     'progress',
     'broken-disks',
-    9,
+    1,
   ),
   mutant(
     'a node stops before a majority knows its successor',
