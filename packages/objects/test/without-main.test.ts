@@ -1,4 +1,5 @@
 // Groups keep working without `main`, and so do their jobs.
+// in its own process, because the package of the jobs keeps the timers of the world in which it's loaded
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
