@@ -104,7 +104,7 @@ test('a quota that is smaller than a segment leaves room for the log', () =>
     await store.close();
   }));
 
-test('a trim frees space at a quota that has no room to copy the rest of the log', () =>
+test('a trim frees space even if the quota is too small for a copy of the log', () =>
   new Simulation(1).run(async () => {
     const disk = Object.assign(new LossyDisk(() => 0), { capacity: 48 * MEGABYTE, hiddenBytes: 1e12 });
     const store = new SegmentStore(disk, { pause });
