@@ -1,13 +1,12 @@
 // What a few orders a second cost a shop with three servers. Each order counts, is stored for a while, and has a job that one of the
-// servers does. The same app runs on Paxmesh, with a single `update`, on Paxmesh with keys and a BullMQ queue, and on a Redis that
-// syncs every write, all at the same time. `node dist/bench/orders.js [orders a second]`
+// servers does. The same app runs on Paxmesh, with a single transaction, on Paxmesh with keys and a BullMQ queue, and on a Redis
+// that syncs every write, all at the same time. `node dist/bench/orders.js [orders a second]`
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { createPaxmeshBackend } from '@paxmesh/jobs';
-import { job, shared, update } from '@paxmesh/objects';
 import { Queue, setDefaultBackendFactory, Worker } from 'bullmq';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { Redis } from 'ioredis';
@@ -19,8 +18,6 @@ const MEASURED_S = 30;
 /** Node.js has compiled most of the code by then. */
 const WARM_UP_S = 30;
 const TTL_MS = 60_000;
-/** How many orders a shared object keeps. */
-const KEPT = 600;
 const IDS = ['a', 'b', 'c'];
 
 interface Shop {
@@ -33,10 +30,10 @@ interface Shop {
 interface Store {
   order(number: number): Promise<unknown>;
   /** Starts to do the jobs. */
-  work?(): void;
+  work(): void;
 }
 
-type Kind = 'Redis' | 'keys and a queue' | 'one update';
+type Kind = 'Redis' | 'keys and a queue' | 'one transaction';
 
 if (process.send === undefined) await compare(Number(process.argv[2] ?? 10));
 else await serve(process.argv.slice(2));
@@ -48,7 +45,7 @@ async function compare(rate: number): Promise<void> {
     const shops = [
       await startShop('Redis', processes, () => url, [server]),
       await startShop('keys and a queue', processes, (id) => join(processes.directory, 'keys', id)),
-      await startShop('one update', processes, (id) => join(processes.directory, 'update', id)),
+      await startShop('one transaction', processes, (id) => join(processes.directory, 'transaction', id)),
     ];
     let orders = 0;
     const send = async (count: number): Promise<void> => {
@@ -113,7 +110,7 @@ async function order({ name, urls, latencies }: Shop, number: number): Promise<v
 async function serve([kind, place = '', node = '', members = '', port = '']: readonly string[]): Promise<void> {
   const app = Fastify();
   if (kind !== 'Redis') await app.register(paxmesh, { node, members, store: `embedded:${place}` });
-  const store = kind === 'Redis' ? inRedis(place) : kind === 'one update' ? inObjects() : inKeys(app);
+  const store = kind === 'Redis' ? inRedis(place) : kind === 'one transaction' ? inTransaction(app) : inKeys(app);
   app.post<{ Params: { number: string } }>('/orders/:number', async ({ params }) => {
     const number = Number(params.number);
     await store.order(number);
@@ -122,7 +119,7 @@ async function serve([kind, place = '', node = '', members = '', port = '']: rea
   app.get('/commits', async () => String(app.paxmesh?.group('main').applied ?? 0));
   await app.listen({ host: '127.0.0.1', port: Number(port) });
   await app.paxmesh?.whenReady();
-  store.work?.();
+  store.work();
   process.send?.('ready');
 }
 
@@ -150,20 +147,21 @@ function withQueue(connection: object, store: Store['order']): Store {
       await store(number);
       await mails.add('mail', { number }, { removeOnComplete: 100 });
     },
-    work: () => void new Worker('mails', async () => undefined, { connection }),
+    work: () => work(connection),
   };
 }
 
-function inObjects(): Store {
-  const orders = shared('orders', { count: 0, open: {} as Record<number, string> });
-  const sendMail = job('mails', (_: { readonly number: number }) => undefined);
+function inTransaction({ paxmesh: client }: FastifyInstance): Store {
+  setDefaultBackendFactory(createPaxmeshBackend);
   return {
-    order: (number) =>
-      update(() => {
-        orders.count += 1;
-        orders.open[number] = 'open';
-        delete orders.open[number - KEPT];
-        sendMail({ number });
-      }),
+    order: (number) => {
+      const transaction = client.kv.transact().add('orders', 1).put(`order/${number}`, 'open', { ttlMs: TTL_MS });
+      return transaction.addJob('mails', { number }).commit();
+    },
+    work: () => work(client),
   };
+}
+
+function work(connection: object): void {
+  void new Worker('mails', async () => undefined, { connection });
 }

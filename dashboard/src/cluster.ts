@@ -1,6 +1,6 @@
 // Polls the state of the cluster for all pages, and follows the rounds of the trace.
 import { PaxmeshError } from '@paxmesh/client';
-import { computed, effect, type ReadonlySignal, signal } from '@preact/signals';
+import { computed, effect, signal } from '@preact/signals';
 import type { ClusterNode, GroupReport, GroupStatus, MasterView, MemberView, RoundView } from '#engine/views.js';
 import { events, firstGroup, get, group, has, inGroup } from './server.js';
 
@@ -64,18 +64,14 @@ effect(() => {
   if ([...found].join('\n') !== groups.peek().join('\n')) groups.value = [...found];
 });
 
-/** Returns a signal with the groups that have used a package, if this node has its feature. It only changes together with them. */
-function usersOf(name: string, feature: string): ReadonlySignal<readonly string[]> {
-  const joined = computed(() => {
-    const reports = has(feature) ? (cluster.value?.nodes.flatMap((node) => node.groups) ?? []) : [];
-    const users = new Set(reports.flatMap((report) => (report.packages.includes(name) ? report.group : [])));
-    return groups.value.filter((each) => users.has(each)).join('\n');
-  });
-  return computed(() => joined.value.split('\n').filter(Boolean));
-}
+const namesWithJobs = computed(() => {
+  const reports = has('job') ? (cluster.value?.nodes.flatMap((node) => node.groups) ?? []) : [];
+  const users = new Set(reports.flatMap((report) => (report.packages.includes('@paxmesh/jobs') ? report.group : [])));
+  return groups.value.filter((each) => users.has(each)).join('\n');
+});
 
-export const groupsWithJobs = usersOf('@paxmesh/jobs', 'job');
-export const groupsWithObjects = usersOf('@paxmesh/objects', 'shared');
+/** The groups that have used jobs, if this node has the package. It only changes together with them. */
+export const groupsWithJobs = computed(() => namesWithJobs.value.split('\n').filter(Boolean));
 
 /** Returns the groups whose contents can be read, so that one without nodes doesn't hide the others. */
 export function reachable(names: readonly string[]): readonly string[] {

@@ -18,7 +18,7 @@ interface Change {
 const PREVIEW_CHARS = 160;
 const NAMES_MAX = 3;
 /** Tables that only help the machines. */
-const HELPERS = ['numbers', 'package', 'counters', 'event', 'turn', 'later'];
+const HELPERS = ['numbers', 'package', 'counters', 'event'];
 /** Members that a renewal changes. */
 const RENEWED = ['table', 'queue', 'row', 'expiresAtMs', 'lockedUntil'];
 

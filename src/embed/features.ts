@@ -7,7 +7,6 @@ import type { Feature as NodeFeature } from '../features/feature.js';
 import type { Upgrade } from '../http/upgrade.js';
 import type { BuiltInMachine } from '../state/built-in-machine.js';
 import type { InProcessClients } from './in-process.js';
-import type { Messages } from './messages.js';
 
 export interface Feature<Machine extends BuiltInMachine = BuiltInMachine, Reader = unknown>
   extends NodeFeature<Machine, Reader> {
@@ -28,7 +27,6 @@ export interface Host {
   readonly closing: AbortSignal;
   readonly timeoutMs: Millis;
   readonly clients: InProcessClients;
-  readonly messages: Messages;
   /** Throws if the node does not have the group. If other nodes do, it begins to copy it. */
   localGroup(name: string): GroupApi;
   /** Keeps the group on this node for a while. */

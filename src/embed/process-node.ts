@@ -1,6 +1,5 @@
 // The only node of this process, for functions that an app imports. They can be called before there is one.
 import type { Embedded, Host, NodeDecorations } from './features.js';
-import { type MessageListener, Messages, messageOf, type SubscribeOptions, Subscriptions } from './messages.js';
 
 const WARNING_MS = 3000;
 
@@ -9,10 +8,6 @@ const hosts = new Set<Host>();
 let closed: Host | null = null;
 const waiting = new Set<() => void>();
 
-/** Those of `subscribe`. They get the messages of each node of the process. */
-const subscriptions = new Subscriptions();
-/** What is published before there is a node. */
-const early = new Messages();
 let warning: NodeJS.Timeout | undefined;
 
 /** Called when the app gets a node. Returns what features add to it. */
@@ -26,11 +21,7 @@ export function joinProcess(host: Host, features: readonly Embedded[]): NodeDeco
   clearTimeout(warning);
   warning = undefined;
   hosts.add(host);
-  host.messages.listen(subscriptions.deliver);
-  const { publish } = host.messages;
-  early.connected(publish);
   host.closing.addEventListener('abort', () => {
-    early.disconnected(publish);
     hosts.delete(host);
     closed = host;
   });
@@ -42,7 +33,7 @@ export function joinProcess(host: Host, features: readonly Embedded[]): NodeDeco
 /** Returns null if there is no node. */
 export function onlyHost(): Host | null {
   if (hosts.size > 1) {
-    throw new TypeError('this process has several nodes, so use the functions of one of them, such as node.publish');
+    throw new TypeError('this process has several nodes, so use the functions of one of them, such as node.kv');
   }
   const [host = null] = hosts;
   return host;
@@ -68,27 +59,4 @@ function expectNode(): void {
   // biome-ignore lint/suspicious/noConsole: there is no other log without a node.
   const warn = () => console.warn('this app waits for a node; start one with attach(server)');
   warning ??= setTimeout(warn, WARNING_MS);
-}
-
-/**
- * Sends a value to all processes of all servers, this one included. It is never stored, so only those that are connected
- * now get it, once and in order. The value is JSON, a string or a Uint8Array.
- */
-export function publish(channel: string, value: unknown): void {
-  const host = onlyHost();
-  if (host !== null) host.messages.publishValue(channel, value);
-  else {
-    // Libraries still publish that they end after the last node has closed, and there need not be another.
-    if (closed === null) expectNode();
-    early.publish(messageOf(channel, value));
-  }
-}
-
-/**
- * Calls `listener` with each value that is published in the channel from now on, and the id of the server that it comes
- * from. `onLost` is called when messages may be missing, for example because a server was not reachable. Returns a
- * function that ends the subscription.
- */
-export function subscribe(channel: string, listener: MessageListener, options?: SubscribeOptions): () => void {
-  return subscriptions.subscribe(channel, listener, options);
 }

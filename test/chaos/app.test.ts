@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { IDS, Trial } from './trial.js';
 
-test('an app loses nothing when all its servers are killed, and does each step of a job once', async () => {
+test('an app loses nothing when all its servers are killed, and pays each order once', async () => {
   const trial = await Trial.start({ store: 'embedded', hasVolumes: false });
   try {
     await trial.round([{ kind: 'kill', nodes: IDS, holdMs: 500 }]);

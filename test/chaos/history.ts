@@ -29,14 +29,13 @@ export type Note =
   | { readonly type: 'none'; readonly op: string; readonly code: string | undefined }
   | { readonly type: 'problem'; readonly text: string };
 
-/** The shared object of the app. */
+/** What the app has in its state machine and its keys. */
 export interface State {
   readonly registers: Record<string, string>;
   readonly orders: Record<string, string>;
   /** How often each order was paid. */
   readonly done: Record<string, number>;
-  sold: number;
-  told: number;
+  readonly sold: number;
 }
 
 export interface Operation extends Facts {
@@ -88,7 +87,7 @@ export function checkStates({ operations, problems }: History, states: readonly 
   const [state] = states;
   assert.ok(state !== undefined);
   assert.deepEqual(problems, []);
-  for (const other of states) assert.deepEqual(other, state, 'the objects of all servers are equal');
+  for (const other of states) assert.deepEqual(other, state, 'all servers have the same state');
   for (const { kind, order = '', return: end } of operations) {
     if (kind === 'add' && end !== undefined)
       assert.ok(order in state.orders, `the acknowledged order ${order} is missing`);

@@ -11,7 +11,7 @@ import { volumeFault } from './volume.js';
 const USAGE = `usage: npm run chaos -- [--store embedded|redis] [--namespaces] [--seed N] [--minutes N] [--think-ms N]
                        [--without-porcupine | --plant-mistake]
 
-Runs three servers of an app on this machine, with a node in each. They use objects, jobs, locks, keys, sessions and messages, and
+Runs three servers of an app on this machine, with a node in each. They use a state machine, jobs, locks, keys and streams, and
 clients write through all of them, while faults strike: kills, pauses, partitions, full disks and power cuts. After each round
 all nodes must have the same log, with everything in it that was acknowledged, exactly once, and Porcupine must find an order
 of all calls that explains their answers. The first violation ends the run with status 1, and the directories are kept.

@@ -1,5 +1,5 @@
 // Runs the servers of an app, with a node in each, through rounds of faults. After each round all servers are up again, and the whole
-// history is compared with the logs, the feeds, the keys and the objects.
+// history is compared with the logs, the feeds, the keys and the state machine.
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

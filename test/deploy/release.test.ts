@@ -45,8 +45,6 @@ test('a release that failed after its first package can be repeated', async () =
         ['paxmesh', VERSION],
         ['@paxmesh/client', 'now'],
         ['@paxmesh/jobs', 'now'],
-        ['@paxmesh/objects', 'now'],
-        ['@paxmesh/adapters', 'now'],
       ],
     );
   } finally {

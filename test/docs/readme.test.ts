@@ -20,8 +20,6 @@ test('the documents show the programs of examples as they are', () => {
   const isIn = (document: string, program: string) => read(document).includes(`\n${read(program)}\`\`\`\n`);
   assert.ok(isIn('README.md', 'examples/fastify.js'));
   assert.ok(isIn('README.md', 'examples/seats.ts'));
-  assert.ok(isIn('packages/objects/README.md', 'packages/objects/examples/server.js'));
-  assert.ok(isIn('packages/objects/README.md', 'packages/objects/examples/public/index.html'));
 });
 
 test('the Fastify server of README.md commits what it is sent', async () => {

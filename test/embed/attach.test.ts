@@ -18,6 +18,7 @@ import { freePort, freePorts } from '../free-port.js';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
 import { scratchDirectory } from '../scratch.js';
 import { ALONE } from './hosts.js';
+import { Inventory } from './inventory.js';
 
 interface Shop {
   readonly url: string;
@@ -130,7 +131,7 @@ test('a visitor who asks for upgrades again and again leaves nothing at a connec
   for (const socket of sockets) assert.ok(socket.listenerCount('close') < 10);
 });
 
-test('live pages end when the server closes', async () => {
+test('event streams of the app end when the server closes', async () => {
   const { url, node } = await open((_request, response) => {
     response.writeHead(200, { 'content-type': 'text/event-stream' }).write('data: 1\n\n');
   });
@@ -161,19 +162,6 @@ test('requests wait until the node has read its state', async () => {
   assert.equal(await order, 'shop');
 });
 
-test('a health check does not end an app that reads shared objects for each path while it starts', async () => {
-  const port = await freePorts(2);
-  const members = ['a', 'b'].map((id, place) => `${id}=http://127.0.0.1:${port + place}`);
-  const server = createServer(async (_request, response) => {
-    response.end(String(node.shared('seats', { free: 7 }).free));
-  });
-  server.listen(port, '127.0.0.1');
-  const node = await attach(server, { ...ALONE, members });
-  afterThisTest(() => node.close());
-  const answer = await fetch(`http://127.0.0.1:${port}/livez`);
-  assert.deepEqual([answer.status, await answer.text()], [200, 'this server is starting\n']);
-});
-
 test('an app that is stopped while its node reads the store ends without an error', async () => {
   const files = new MemoryFiles();
   const newStore = () => new SegmentStore(new MemoryDisk(files));
@@ -196,20 +184,18 @@ test('an app that is stopped while its node reads the store ends without an erro
   await attach(server, { ...ALONE, store });
 });
 
-test('a program can follow an object before the node has opened its store', async () => {
+test('a program can watch a machine before the node has opened its store', async () => {
   const app = Fastify();
   afterThisTest(() => app.close());
-  await app.register(paxmesh, ALONE);
-  const seats = app.paxmesh.shared<Record<string, string>>('seats', {});
-  const next = app.paxmesh.changes(seats)[Symbol.asyncIterator]().next();
+  await app.register(paxmesh, { ...ALONE, machines: [new Inventory()] });
+  const inventory = app.paxmesh.machine('inventory');
+  const stocked = inventory.read<number>('pear', { until: (pieces) => pieces > 0 });
   await app.ready();
-  await app.paxmesh.update(() => {
-    seats['A1'] = 'ada';
-  });
-  assert.deepEqual((await next).value, seats);
+  await inventory.propose({ op: 'stock', item: 'pear', pieces: 4 });
+  assert.equal(await stocked, 4);
 });
 
-test('https servers share their objects', async () => {
+test('https servers share their keys', async () => {
   const folder = scratchDirectory();
   const [tlsCert, tlsKey, tlsCa] = ['cert', 'key', 'ca'].map((name) => join(folder, name)) as [string, string, string];
   await writeFile(tlsCert, NODE_CERTIFICATE);
@@ -226,9 +212,8 @@ test('https servers share their objects', async () => {
   };
   const nodes = [await start(0), await start(1)];
   await Promise.all(nodes.map((node) => node.whenReady()));
-  const [one, other] = nodes.map((node) => ({ node, seats: node.shared<Record<string, string>>('seats', {}) }));
-  await one?.node.update(() => Object.assign(one.seats, { row1: 'ada' }));
-  assert.equal(await other?.node.update(() => other.seats.row1), 'ada');
+  await nodes[0]?.kv.put('row1', 'ada');
+  assert.equal(await nodes[1]?.kv.get('row1'), 'ada');
   const sent = get({ host: '127.0.0.1', port, ca: AUTHORITY, headers: { connection: 'upgrade', upgrade: 'h2c' } });
   const [response] = await once(sent, 'response');
   assert.equal(await text(response), 'shop');

@@ -11,8 +11,6 @@ import { RawPeer } from '../net/mesh-world.js';
 import { scratchDirectory } from '../scratch.js';
 import { host } from './hosts.js';
 
-const UPDATE = JSON.stringify({ by: 'x', base: 1e9, reads: [], changes: [['customers/ada', { card: 'stolen' }]] });
-
 /** Starts an app in several processes, as far as its nodes can tell, and returns the last one. */
 async function start(processes: number, options: PaxmeshOptions = {}) {
   const store = scratchDirectory();
@@ -42,9 +40,7 @@ test('1,000 empty headers give no rights in an app with several processes', asyn
     answer.resume();
     return answer.statusCode;
   };
-  assert.equal(await ask('GET', '/machines/shared?question=customers'), 401);
-  // Only other processes of the app have this path.
-  assert.equal(await ask('POST', '/shared?timeoutMs=3000', UPDATE), 404);
+  assert.equal(await ask('GET', '/kv/customers'), 401);
 });
 
 test('no request hides behind one to /mesh, which everybody can send', async () => {

@@ -7,18 +7,6 @@ import { EPOCH_MS } from './feed.js';
 type Order = Readonly<Record<string, unknown>>;
 type Content = Pick<Command, 'machine' | 'encoding' | 'bytes'>;
 
-const PLACES = [
-  'seats',
-  'seats/A1',
-  'seats/A1/guest',
-  'seats/B2',
-  'seats/B2/',
-  'seats//',
-  'queue',
-  'queue/0',
-  'queue/1',
-];
-
 /** `lastInstance` lets some commands refer to what was there before. */
 export function randomContent(random: Random, timeMs: number, lastInstance: number): Content {
   const pick = <T>(...items: readonly T[]): T => items[random.below(items.length)] as T;
@@ -77,20 +65,8 @@ export function randomContent(random: Random, timeMs: number, lastInstance: numb
       () => ({ op: 'leave', key: `key ${random.below(40)}`, through: lastInstance }),
     ],
     job: [() => ({ op: 'add', ...plainJob() })],
-    shared: [
-      () => ({
-        by: pick('a~1', 'b~1'),
-        base: Math.max(lastInstance - random.below(3), -1),
-        reads: some(() => pick(...PLACES, 'seats/', 'seats//')),
-        changes: [
-          ...(random.below(3) > 0 ? [[pick('seats', 'seats', 'seats/A1', 'queue'), pick<unknown>({}, [])]] : []),
-          ...some(() => (random.below(3) > 0 ? [pick(...PLACES), value()] : [pick(...PLACES)])),
-        ],
-        ...maybe('jobs', [bullmqCommand(random, EPOCH_MS + timeMs)]),
-      }),
-    ],
   };
-  const machine = pick('kv', 'lock', 'job', 'job', 'job', 'shared', 'log');
+  const machine = pick('kv', 'lock', 'job', 'job', 'job', 'log');
   const order: unknown =
     machine === 'log'
       ? value()
