@@ -1,5 +1,4 @@
 // Runs a node on the server of an app that is made with Express, NestJS, Next.js or node:http.
-import cluster from 'node:cluster';
 import { Server } from 'node:net';
 import { ConfigError } from '../node/config/parsers.js';
 import { AppServer, checkServer, type WebServer } from './app-server.js';
@@ -21,8 +20,8 @@ export interface AttachedNode extends EmbeddedNode {
 const NO_SERVER = 'attach needs the server of node:http or node:https';
 /** A slow disk should not delay `listen`, because the other nodes wait for this one. */
 const START_MS_MAX = 5000;
-/** Other processes of a cluster still serve the port. pm2 kills a process 1.6 seconds after the signal. */
-const DRAIN_MS = cluster.isWorker ? 0 : process.env['pm_id'] === undefined ? undefined : 1000;
+/** pm2 kills a process 1.6 seconds after the signal. */
+const DRAIN_MS = process.env['pm_id'] === undefined ? undefined : 1000;
 
 /**
  * Runs a node on this server, before or after it listens. Without options, it is a cluster of one, with its data in the

@@ -1,37 +1,27 @@
 // Tries to get rights in an app without proving anything: with headers, from this machine, and from other web pages.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, request, type Server } from 'node:http';
+import { createServer, request } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { after, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type AttachedNode, attach, type PaxmeshOptions } from 'paxmesh';
+import { attach, type PaxmeshOptions } from 'paxmesh';
 import { NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
 import { RawPeer } from '../net/mesh-world.js';
 import { scratchDirectory } from '../scratch.js';
 import { host } from './hosts.js';
 
-/** Starts an app in several processes, as far as its nodes can tell, and returns the last one. */
-async function start(processes: number, options: PaxmeshOptions = {}) {
-  const store = scratchDirectory();
-  const nodes: AttachedNode[] = [];
-  after(async () => {
-    for (const node of nodes.reverse()) await node.close();
-  });
-  const servers = Array.from({ length: processes }, () => createServer());
-  for (const server of servers) {
-    nodes.push(await attach(server, { store: `embedded:${store}`, drainMs: 0, ...options }));
-  }
-  const last = servers.at(-1) as Server;
-  last.listen(0, '127.0.0.1');
-  await once(last, 'listening');
-  const node = nodes.at(-1) as AttachedNode;
+async function start(options: PaxmeshOptions = {}) {
+  const server = createServer();
+  const node = await attach(server, { store: `embedded:${scratchDirectory()}`, drainMs: 0, ...options });
+  after(() => node.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
   await node.whenReady();
-  return { port: (last.address() as AddressInfo).port, node };
+  return { port: (server.address() as AddressInfo).port, node };
 }
 
-test('1,000 empty headers give no rights in an app with several processes', async () => {
-  const { port } = await start(2, { tokens: 'ops:admin:0123456789abcdef' });
+test('1,000 empty headers give no rights', async () => {
+  const { port } = await start({ tokens: 'ops:admin:0123456789abcdef' });
   const ask = async (method: string, path: string, body = ''): Promise<number | undefined> => {
     const headers = ['host', 'shop.example', 'content-length', String(body.length)];
     for (let count = 0; count < 1000; count++) headers.push('a', '');
@@ -40,11 +30,12 @@ test('1,000 empty headers give no rights in an app with several processes', asyn
     answer.resume();
     return answer.statusCode;
   };
-  assert.equal(await ask('GET', '/kv/customers'), 401);
+  assert.equal(await ask('GET', '/kv/owner'), 401);
+  assert.equal(await ask('PUT', '/kv/owner', 'thief'), 401);
 });
 
 test('no request hides behind one to /mesh, which everybody can send', async () => {
-  const { port, node } = await start(2, { http: false, insecure: true });
+  const { port, node } = await start({ http: false, insecure: true });
   const { kv } = node;
   const hidden = 'PUT /paxmesh/v1/groups/main/kv/owner HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nthief';
   for (const headers of [
@@ -64,7 +55,7 @@ test('no request hides behind one to /mesh, which everybody can send', async () 
 });
 
 test('a peer needs the secret, although it is on this machine and none is set', async () => {
-  const { port } = await start(2);
+  const { port } = await start();
   for (const secret of [null, 'guessed']) {
     await assert.rejects(new RawPeer(port).shake({ id: 'x', secret }, 'a'), /the cluster secrets differ/);
   }

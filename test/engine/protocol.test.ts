@@ -196,28 +196,6 @@ test('a group on upgraded servers, even a new one, waits for the other servers a
   assert.equal(await protocolOf('acme'), 2);
 });
 
-test('a process without a store counts like a server', async () => {
-  const { cluster, deploy, used } = await servers();
-  await deploy('abc', 2);
-  await cluster.startGuest('a-process', 'a');
-  await cluster.run(2 * VERSION_PAUSE_MS);
-  cluster.kill('a-process');
-  await cluster.run(VERSION_PAUSE_MS - 10_000);
-  assert.equal(await used(), 1);
-  await cluster.run(10_000);
-  assert.equal(await used(), 2);
-});
-
-test('a process counts on a server whose store was down when it connected', async () => {
-  const { cluster, deploy, used } = await servers();
-  await deploy('abc', 2);
-  const startStore = await cluster.stopStore('c');
-  await cluster.startGuest('a-process', 'a');
-  startStore();
-  await cluster.run(2 * VERSION_PAUSE_MS);
-  assert.equal(await used(), 1);
-});
-
 test("no write of an upgrade takes longer than one at the master's death", async () => {
   const slowestWrite = async (release: number) => {
     const { cluster, restart, write } = await servers({}, { leaseMs: 10_000 });

@@ -90,7 +90,7 @@ export class TestGroup {
   /** Called with each message after it was recorded. */
   onSent: (to: NodeId, message: PeerMessage) => void = () => {};
   onInput: (input: Input) => void = () => {};
-  onInvited: (guest: PeerAddress) => void = () => {};
+  onInvited: (peer: PeerAddress) => void = () => {};
   flushesAtOnce = false;
   /** Writes that wait for `flush`. */
   writes: PendingWrite[] = [];
@@ -111,7 +111,6 @@ export class TestGroup {
       placement: options.placement ?? null,
       followers: () => [],
       firstGroups: [],
-      guests: () => [],
       self,
       origin: `${self}~1`,
       epoch: 1,
@@ -156,9 +155,9 @@ export class TestGroup {
       trace: (note) => this.notes.push(note),
       masterCounts: new MasterCounts(),
       membersChanged: () => {},
-      invite: (guest) => {
-        this.invited.push(guest.id);
-        this.onInvited(guest);
+      invite: (peer) => {
+        this.invited.push(peer.id);
+        this.onInvited(peer);
         return () => {};
       },
       fatal: (error) => this.errors.push(error),

@@ -32,7 +32,7 @@ async function answering(
 }
 
 class Asker {
-  readonly guests: string[] = [];
+  readonly invited: string[] = [];
   readonly events: string[] = [];
   isDone = false;
 
@@ -44,9 +44,9 @@ class Asker {
       waitMs: 1,
       isDone: () => this.isDone,
       invite: ({ id, url }) => {
-        const guest = `${id}=${url}`;
-        this.guests.push(guest);
-        return () => this.guests.splice(this.guests.indexOf(guest), 1);
+        const peer = `${id}=${url}`;
+        this.invited.push(peer);
+        return () => this.invited.splice(this.invited.indexOf(peer), 1);
       },
       found: (seed, id) => this.events.push(`${seed} ${id}`),
       failed: (seed, reason) => this.events.push(`${seed} ${reason}`),
@@ -62,11 +62,11 @@ test('every seed that answers is invited once, without a token, until the member
   const b = await answering(() => 'b');
   const asker = new Asker([a.url, b.url]);
   await until('both seeds were asked three times', () => a.asked.length >= 3 && b.asked.length >= 3);
-  assert.deepEqual(asker.guests.sort(), [`a=${a.url}`, `b=${b.url}`]);
+  assert.deepEqual(asker.invited.sort(), [`a=${a.url}`, `b=${b.url}`]);
   assert.deepEqual(new Set(a.asked), new Set(['GET /mesh no token']));
   assert.equal(asker.events.length, 2);
   asker.isDone = true;
-  await until('the guests are forgotten', () => asker.guests.length === 0);
+  await until('the invited nodes are forgotten', () => asker.invited.length === 0);
 });
 
 test('a node that is a member already asks no seed', async () => {
@@ -75,7 +75,7 @@ test('a node that is a member already asks no seed', async () => {
   const asker = new Asker([a.url], { isDone: () => ++askedWhetherNamed > 0 });
   await until('it has checked whether it is a member', () => askedWhetherNamed === 1);
   await new Promise((resolve) => setTimeout(resolve, 30));
-  assert.deepEqual([a.asked, asker.guests], [[], []]);
+  assert.deepEqual([a.asked, asker.invited], [[], []]);
 });
 
 test('a seed that is down is asked again, and the reason is logged once', async () => {
@@ -88,8 +88,8 @@ test('a seed that is down is asked again, and the reason is logged once', async 
   await new Promise((resolve) => setTimeout(resolve, 30));
   assert.deepEqual(asker.events, [`${gone.url} ECONNREFUSED`]);
   await answering(() => 'a', port);
-  await until('the seed is invited', () => asker.guests.length > 0);
-  assert.deepEqual(asker.guests, [`a=${gone.url}`]);
+  await until('the seed is invited', () => asker.invited.length > 0);
+  assert.deepEqual(asker.invited, [`a=${gone.url}`]);
 });
 
 test('a seed that is this node itself, or is no node, is not invited', async () => {
@@ -98,7 +98,7 @@ test('a seed that is this node itself, or is no node, is not invited', async () 
   const odd = await answering(() => 'Not An Id');
   const asker = new Asker([me.url, stranger.url, odd.url]);
   await until('each seed was asked twice', () => [me, stranger, odd].every(({ asked }) => asked.length >= 2));
-  assert.deepEqual(asker.guests, []);
+  assert.deepEqual(asker.invited, []);
   assert.equal(asker.events.filter((event) => event.endsWith('not a Paxmesh node')).length, 2);
 });
 
@@ -106,20 +106,20 @@ test('another node at the address of a seed replaces the previous one', async ()
   let name = 'a';
   const { url } = await answering(() => name);
   const asker = new Asker([url]);
-  await until('the first node is invited', () => asker.guests.length === 1);
+  await until('the first node is invited', () => asker.invited.length === 1);
   name = 'b';
-  await until('the second node is invited', () => asker.guests.includes(`b=${url}`));
-  assert.deepEqual(asker.guests, [`b=${url}`]);
+  await until('the second node is invited', () => asker.invited.includes(`b=${url}`));
+  assert.deepEqual(asker.invited, [`b=${url}`]);
 });
 
 test('after close all invited nodes are forgotten and no seed is asked', async () => {
   const a = await answering(() => 'a');
   const asker = new Asker([a.url]);
-  await until('the seed is invited', () => asker.guests.length === 1);
+  await until('the seed is invited', () => asker.invited.length === 1);
   open.at(-1)?.close();
-  assert.deepEqual(asker.guests, []);
+  assert.deepEqual(asker.invited, []);
   const asked = a.asked.length;
   await new Promise((resolve) => setTimeout(resolve, 50));
   assert.ok(a.asked.length <= asked + 1);
-  assert.deepEqual(asker.guests, []);
+  assert.deepEqual(asker.invited, []);
 });

@@ -35,7 +35,6 @@ export interface RunningGroups {
 }
 
 interface Uses {
-  /** The node whose groups this process has. That of a guest is its host. */
   readonly self: NodeId;
   readonly clock: Clock;
   readonly trace: Trace;

@@ -6,9 +6,7 @@ import { jsonDraft } from '../../state/state-machine.js';
 import { type AddedGroup, type GroupsCommand, idsOf } from '../../state/system/groups.js';
 import type { Group } from '../group/group.js';
 import type { Clock, Timer } from '../ports.js';
-import type { Calls } from '../services/calls.js';
 
-const SERVICE = 'use';
 /** A copy is expensive, so a group stays for this long after its last use, and after a restart. */
 const UNUSED_MS: Millis = 600_000;
 const LOOK_MS: Millis = 10_000;
@@ -17,10 +15,7 @@ const REPEAT_MS: Millis = 500;
 
 interface Uses {
   readonly self: NodeId;
-  /** The node whose guest this one is. It decides for all processes of the server. */
-  readonly host: NodeId | undefined;
   readonly clock: Clock;
-  readonly calls: Calls;
   readonly timeoutMs: Millis;
   main(): Group;
 }
@@ -36,18 +31,16 @@ export class Readers {
   constructor(node: Uses) {
     this.#node = node;
     this.#startedAt = node.clock.now();
-    node.calls.serve<string>(SERVICE, (name) => this.use(name));
   }
 
   /** Must be called again and again while the app needs the group, which also repeats whatever has failed. */
   use(name: string): void {
-    const { self, host, clock, calls } = this.#node;
+    const { self, clock } = this.#node;
     if (clock.now() - (this.#usedAt.get(name) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
     const group = this.#groups.find((added) => added.name === name);
     if (group === undefined) return;
     this.#usedAt.set(name, clock.now());
-    if (host !== undefined) calls.call(host, SERVICE, name, false).catch(() => undefined);
-    else if (!group.readers?.includes(self) && !idsOf(group.places ?? [], 'observer').includes(self))
+    if (!group.readers?.includes(self) && !idsOf(group.places ?? [], 'observer').includes(self))
       this.#propose(group, true);
   }
 

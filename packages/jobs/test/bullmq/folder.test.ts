@@ -77,18 +77,15 @@ test('a queue that is closed while it opens its folder leaves it to the next one
   await next.close();
 });
 
-test('processes share a folder: one adds jobs, and another one does them', async () => {
-  const connection = { folder: join(directory, 'killed') };
-  const events = new QueueEvents('sums', { connection });
-  await events.waitUntilReady();
-  const sums = new Queue<{ a: number }, number>('sums', { connection });
-  const job = await sums.add('sum', { a: 1 });
-  const working = run(`
-const worker = new Worker('sums', async ({ data }) => data.a + 1, { connection });
-worker.once('completed', () => worker.close());`);
-  assert.equal(await job.waitUntilFinished(events), 2);
-  await working;
-  await Promise.all([sums.close(), events.close()]);
+test('a second process cannot use a folder, and learns what to do instead', async () => {
+  const sums = new Queue('sums', { connection: { folder: join(directory, 'killed') } });
+  await sums.waitUntilReady();
+  const output = await run(`
+const sums = new Queue('sums', { connection }).on('error', () => undefined);
+await sums.add('sum', {}).catch((error) => console.log(error.message));`);
+  assert.match(output, /is in use by another process: processes cannot share a folder, .*paxmesh serve .*urls/);
+  assert.equal((await sums.add('sum', {})).id, '1');
+  await sums.close();
 });
 
 test('the settings of a Redis are refused', () => {
