@@ -54,11 +54,6 @@ export class Recorder implements TransportListener {
     this.events.push(`disconnected ${peer.id}`);
   }
 
-  ended(peer: PeerHello): void {
-    assert.equal(this.linked.has(peer.id), false, 'ended while connected');
-    this.events.push(`ended ${peer.id}`);
-  }
-
   opens(from: NodeId): number[] {
     return this.got.flatMap(({ from: sender, message }) =>
       sender === from && message.type === 'ask' ? [message.open] : [],

@@ -48,8 +48,6 @@ export interface Embedded {
   checks?(): readonly ReadyCheck[];
   /** Called before the server stops. */
   leave?(): void;
-  /** Called repeatedly while the other servers of this group could take this one for dead. */
-  cutOff?(group: string): void;
   /** Resolves when its work is done. A test node waits for that before it moves its clock. */
   settle?(): Promise<void>;
 }

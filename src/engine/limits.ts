@@ -62,18 +62,6 @@ export const HOLD_BACK_MS = 1500;
  */
 export const STAND_IN_MS = 1000;
 
-/** A process gives up what it holds in a group after this long without links to its majority, and checks that this often. */
-export const ALONE_MS = 1000;
-export const ALONE_CHECK_MS = 250;
-/**
- * If a process seems to have ended, what it holds is free when a majority has had no link to it for this long. It may
- * still run, because a proxy that resets and refuses connections looks the same. So this must be longer than ALONE_MS +
- * ALONE_CHECK_MS + the second in which it notices a silent link (net/limits.ts). The rest is for late timers.
- */
-export const ENDED_MS = 3000;
-/** After this time, what it holds only ends in the usual way. */
-export const ENDED_MS_MAX = 15_000;
-
 /** Pause before a failed store is reopened. Doubles up to the maximum. */
 export const REOPEN_MS = 100;
 export const REOPEN_MS_MAX = 2000;

@@ -43,6 +43,22 @@ test('a key with a time to live outlives any time in which the group has no quor
   assert.deepEqual(await keysOf(cluster, master), ['k']);
 });
 
+test('a lock lasts for its time, although its node has died or restarted', async () => {
+  for (const restarts of [false, true]) {
+    const cluster = await Cluster.start();
+    const { master, others } = cluster;
+    const [owner = ''] = others;
+    const isFree = () => cluster.group(master).machines.present('lock', { name: 'l' }) === null;
+    const bytes = Buffer.from(JSON.stringify({ op: 'acquire', name: 'l', owner, ttlMs: 60_000 }));
+    await cluster.result(cluster.group(owner).proposals.submit({ machine: 'lock', encoding: 'json', bytes }));
+    cluster.kill(owner);
+    if (restarts) await cluster.startNode(owner);
+    await cluster.run(55_000);
+    assert.ok(!isFree());
+    await cluster.until('the lock has expired', isFree);
+  }
+});
+
 test('expired keys are removed soon, even if the master has died', async () => {
   const cluster = await Cluster.start();
   const { master, others } = cluster;

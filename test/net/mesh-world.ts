@@ -1,7 +1,7 @@
 // Meshes over real sockets on loopback, and a peer that can be made to misbehave.
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
-import type { AddressInfo, Socket } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket, WebSocketServer } from 'ws';
 import { CAPABILITIES, Recorder, type TransportWorld } from '../../src/conformance/transport.js';
@@ -33,7 +33,6 @@ export class MeshNode {
   readonly port: number;
   readonly #id: string;
   readonly #http: Server;
-  readonly #sockets = new Set<Socket>();
 
   private constructor(id: string, http: Server, changes: Partial<MeshOptions>) {
     this.#id = id;
@@ -55,7 +54,6 @@ export class MeshNode {
       onFatal: (error) => this.fatal.push(error),
       ...changes,
     });
-    http.on('connection', (socket) => this.#sockets.add(socket));
     const sockets = new WebSocketServer({ server: http, path: '/mesh', maxPayload: FRAME_BYTES_MAX });
     sockets.on('connection', (socket, request) => this.transport.accept(socket, request));
   }
@@ -75,11 +73,6 @@ export class MeshNode {
   listen(): this {
     this.transport.listen(this.heard);
     return this;
-  }
-
-  /** Closes all connections as the system does when it ends the process. */
-  cut(): void {
-    for (const socket of this.#sockets) socket.destroy();
   }
 
   /** Closes the mesh and the server below it; the port is free afterwards. */

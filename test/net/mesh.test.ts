@@ -372,30 +372,6 @@ describe('the mesh', () => {
     assert.deepEqual(b.fatal, [broken]);
   });
 
-  test('a process has ended if its connection was cut and nothing listens at its address', async () => {
-    const a = await start('a');
-    let b = await MeshNode.start('b');
-    const again = async (): Promise<void> => {
-      nodes.push(b);
-      b = await start('b', { url: b.address.url }, b.port);
-      introduce(a, b);
-      await linked(a, b);
-    };
-    await b.stop();
-    await again();
-    // It still listens.
-    b.cut();
-    await until('a has noticed', () => a.heard.events.includes('disconnected b'));
-    await linked(a, b);
-    // It announced that it closes.
-    await b.stop();
-    await again();
-    assert.ok(!a.heard.events.includes('ended b'));
-    b.cut();
-    await b.stop();
-    await until('a knows that b has ended', () => a.heard.events.includes('ended b'));
-  });
-
   test('the mesh closes in time although a peer does not answer, and frees its port', async () => {
     const a = await start('a');
     const raw = await new RawPeer(a.port).shake({ id: 'x' }, 'a');

@@ -52,8 +52,6 @@ export interface NetworkHooks {
 }
 
 const ECHOES = 3;
-/** After this time, all peers of a dead process have noticed that. */
-const ENDED_MS = 1500;
 
 export class SimNetwork {
   readonly #time: VirtualTime;
@@ -107,11 +105,6 @@ export class SimNetwork {
     if (this.#transports.get(id) !== transport) return;
     this.#transports.delete(id);
     this.#breakAll(id);
-    for (const other of this.#transports.values()) {
-      other.clock.schedule(this.#random.between(ENDED_MS, 2 * ENDED_MS), () => {
-        if (!this.#transports.has(id)) other.peerEnded(transport.self);
-      });
-    }
   }
 
   // -------------------------------------------------------------------------------- called by transports

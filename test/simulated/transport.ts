@@ -109,10 +109,6 @@ export class SimTransport implements Transport {
     return this.#links.get(peer)?.number === number;
   }
 
-  peerEnded(peer: PeerHello): void {
-    if (!this.#isDead) this.#listener?.ended?.(peer);
-  }
-
   receive(from: PeerHello, frame: Frame): void {
     for (const { group, message } of frame) this.#listener?.received(from, group, message);
   }

@@ -114,11 +114,11 @@ export class ClusterStatus {
     return [...first, ...others.filter(({ report }) => report !== null)];
   }
 
-  /** Returns the members of a group that say that they have had no link to a node for this long. */
-  async membersWithout(node: NodeId, forMs: Millis, name: GroupId): Promise<readonly NodeId[]> {
-    const group = this.#options.groups.get(name);
+  /** Returns the members of `main` that say that they have had no link to a node for this long. */
+  async membersWithout(node: NodeId, forMs: Millis): Promise<readonly NodeId[]> {
+    const group = this.#options.groups.get(MAIN);
     if (group === undefined) return [];
-    const reports = await Promise.all(group.members.list().members.map((member) => this.#reportOf(member, name)));
+    const reports = await Promise.all(group.members.list().members.map((member) => this.#reportOf(member, MAIN)));
     // Older versions do not say it.
     return reports.filter(({ report }) => (report?.unlinkedMs?.[node] ?? 0) >= forMs).map(({ id }) => id);
   }

@@ -65,8 +65,6 @@ export interface Work {
   readonly token: string | null;
   /** When the lock ends, in the group's time, or 0 without a lock. */
   readonly lockedUntil: Millis;
-  /** The process with that worker, or null if it is not known. */
-  readonly process: string | null;
   /** How often the job can begin again because its worker died, or null without a limit. */
   readonly stalledMax: number | null;
   readonly log: Log | null;
@@ -90,7 +88,6 @@ export const NO_WORK: Work = {
   deferredFailure: null,
   token: null,
   lockedUntil: 0,
-  process: null,
   stalledMax: null,
   log: null,
   logCount: 0,
@@ -236,7 +233,6 @@ const WORK_FORMAT = new RowFormat<Work>({
   deferredFailure: null,
   log: logFormat,
   logCount: null,
-  process: null,
   stalledMax: null,
   steps: logFormat,
 });

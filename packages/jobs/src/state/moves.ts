@@ -11,8 +11,6 @@ export interface Moment {
   readonly now: number;
   /** The group's time, for locks and limits. */
   readonly timeMs: Millis;
-  /** The process that sent the command. See Command. */
-  readonly process: string | null;
 }
 
 type Changes = Partial<Omit<JobOf, 'queue' | 'id' | 'number'>>;

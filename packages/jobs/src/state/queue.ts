@@ -1,6 +1,5 @@
 // A BullMQ queue: its jobs, sorted by state.
 import {
-  type Holders,
   type MemberFormat,
   type Millis,
   type Position,
@@ -164,7 +163,6 @@ interface Order {
 export interface QueueListener {
   readonly heads: Table<Head>;
   readonly events: AllEvents;
-  readonly holders: Holders;
   /** Called when the queue may have something to do earlier than before. */
   woken(queue: Queue): void;
   /** Called after each change that is final, because callers may be waiting for it. */
@@ -332,18 +330,11 @@ export class Queue {
     if (isTimed) {
       this.due.replace(inState(former, 'delayed'), inState(next, 'delayed'));
       this.locks.replace(inState(former, 'active'), inState(next, 'active'));
-      this.#holderChanged(former, next);
       this.#listener.woken(this);
     }
     // The job may have been replaced by another one with the same id.
     if (former?.origin?.orderingKey != null) this.#leaveOrder(former.origin.orderingKey, former);
     if (next?.origin?.orderingKey != null) this.#joinOrder(next.origin.orderingKey, next);
-  }
-
-  #holderChanged(former: Job | undefined, next: Job | undefined): void {
-    const [from, to] = [former?.work?.process ?? null, next?.work?.process ?? null];
-    if (from === to) return;
-    this.#listener.holders.changed(JSON.stringify([this.key, (former ?? next)?.id]), from, to);
   }
 
   #leaveOrder(orderingKey: string, job: Job): void {

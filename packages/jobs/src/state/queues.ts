@@ -1,5 +1,5 @@
 // All queues of a group, and the families of their jobs.
-import { compareKeys, Holders, type Millis, RowFormat, SortedList, Table, Tables } from 'paxmesh/feature';
+import { compareKeys, type Millis, RowFormat, SortedList, Table, Tables } from 'paxmesh/feature';
 import { JobCounters } from './counters.js';
 import { AllEvents } from './events.js';
 import { HEAD_FORMAT, type Head, type Job, NO_HEAD, Queue, type QueueListener } from './queue.js';
@@ -61,7 +61,6 @@ export const ABANDONED_FORMAT = new RowFormat<Abandoned>({ family: null });
 export class Queues implements QueueListener {
   readonly tables: Tables;
   readonly numbers: JobCounters;
-  readonly holders: Holders;
   /** The queues that exist, by key. */
   readonly heads: Table<Head>;
   readonly events = new AllEvents();
@@ -82,8 +81,7 @@ export class Queues implements QueueListener {
   #changeCount = 0;
   #forgotten = 0;
 
-  constructor(tables: Tables, numbers: JobCounters, holders: Holders) {
-    this.holders = holders;
+  constructor(tables: Tables, numbers: JobCounters) {
     this.tables = tables;
     this.numbers = numbers;
     this.heads = new Table<Head>(tables, {
@@ -160,7 +158,7 @@ export class Queues implements QueueListener {
    */
   empty(key: string): Queue {
     const tables: Tables = new Tables(() => undefined);
-    return new Queues(tables, new JobCounters(tables), new Holders(new Set())).at(key);
+    return new Queues(tables, new JobCounters(tables)).at(key);
   }
 
   /** Removes an empty queue. */

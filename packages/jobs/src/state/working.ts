@@ -69,7 +69,6 @@ function begin(at: Moment, job: Job, { token, lockDuration, name, stalledMax }: 
       ...work,
       token,
       lockedUntil: token === NO_LOCK ? 0 : at.timeMs + lockDuration,
-      process: at.process,
       stalledMax,
       processedOn: at.now,
       processedBy: name ?? work.processedBy,
@@ -98,7 +97,7 @@ export function heldWith({ lines }: Queue, token: string): Job | undefined {
   return undefined;
 }
 
-const RELEASED = { token: null, lockedUntil: 0, process: null } as const;
+const RELEASED = { token: null, lockedUntil: 0 } as const;
 
 export interface Finishing {
   readonly keep: Keep;
@@ -232,7 +231,7 @@ export function recoverStalled(
 }
 
 /** Takes a job from a dead worker. If that happens too often, the next worker only reports the failure. */
-export function takeBack(at: Moment, job: Job, stalledMax = workOf(job).stalledMax): void {
+function takeBack(at: Moment, job: Job, stalledMax = workOf(job).stalledMax): void {
   const { queue, id, origin } = job;
   const stalledCounter = workOf(job).stalledCounter + 1;
   const isScheduled = queue.schedulers.get(origin?.repeatJobKey ?? '') !== undefined;

@@ -12,6 +12,7 @@ import { createPaxmeshBackend } from '../../src/index.js';
 
 const { Queue, Worker, QueueEvents } = withBackend(createPaxmeshBackend);
 
+const LOCK_MS = 4000;
 const directory = scratchDirectory();
 
 /** Runs a program that begins as every app does, in a process of its own, and returns what it has printed. */
@@ -50,6 +51,20 @@ process.kill(process.pid, 'SIGKILL');`);
 const worker = new Worker('mails', async ({ data }) => console.log('mail to ' + data.to), { connection });
 worker.once('completed', () => worker.close());`);
   assert.equal(output, 'mail to ada\n');
+});
+
+test('the job of a worker that was killed comes back when its lock ends, and not before', async () => {
+  const worker = (work: string) => `
+const options = { connection, lockDuration: ${LOCK_MS}, stalledInterval: 200 };
+const worker = new Worker('reports', async () => { console.log(Date.now()); ${work} }, options);`;
+  const begunAt = await run(`
+await new Queue('reports', { connection }).add('daily', {});
+${worker("process.kill(process.pid, 'SIGKILL');")}`);
+  const repeatedAt = await run(`${worker('')}
+worker.once('completed', () => worker.close());`);
+  // The lock begins a moment before the worker gets its job.
+  assert.ok(Number(repeatedAt) - Number(begunAt) > LOCK_MS - 1000, `${begunAt} and ${repeatedAt}`);
+  assert.notEqual(begunAt, '');
 });
 
 test('queues, workers and events of a process share a folder, which the last of them closes', async () => {

@@ -12,7 +12,7 @@ import type { GroupComponents } from '../group-components.js';
 
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'epoch' | 'loop' | 'memory' | 'origin' | 'reports' | 'self' | 'tracker'>;
-type Events = Pick<GroupComponents, 'lostVotes' | 'processEnded'>;
+type Events = Pick<GroupComponents, 'lostVotes'>;
 
 /** Variable in the store with the positions of all peers. */
 export const PEERS_VARIABLE = 'peers';
@@ -59,7 +59,6 @@ export class PeerPositions {
     const { epoch, origin } = this.#group;
     if (origins[epoch] === undefined) this.#isNewOpening = true;
     this.#origins = Object.fromEntries(Object.entries({ ...origins, [epoch]: origin }).slice(-OPENINGS_KEPT));
-    for (const other of Object.values(this.#origins)) if (other !== origin) this.#events.processEnded(other);
     for (const [id, peer] of Object.entries(peers)) {
       if (this.#peers.has(id)) continue;
       this.#peers.set(id, peer);
@@ -103,17 +102,9 @@ export class PeerPositions {
       if (hasNews) this.save(true);
       return;
     }
-    // Only one process at a time can use a store.
-    if (before !== null) this.#events.processEnded(before.origin);
     const { store } = from;
     this.#peers.set(from.id, { promised: NO_BALLOT, through: -1, ...before, store, epoch, origin, stateBytesMax });
     this.save(true);
-  }
-
-  /** Called when the process of a peer has ended. */
-  ended({ id, store }: PeerHello): void {
-    const peer = this.#known(id, store);
-    if (peer !== null) this.#events.processEnded(peer.origin);
   }
 
   /** Reads from an answer what its sender had on its disk. */
