@@ -27,10 +27,8 @@ export interface Host {
   readonly closing: AbortSignal;
   readonly timeoutMs: Millis;
   readonly clients: InProcessClients;
-  /** Throws if the node does not have the group. If other nodes do, it begins to copy it. */
+  /** Throws if the node does not have the group. */
   localGroup(name: string): GroupApi;
-  /** Keeps the group on this node for a while. */
-  use?(name: string): void;
 }
 
 /** A feature on one node. */
