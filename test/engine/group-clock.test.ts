@@ -84,6 +84,22 @@ test('the group’s time never advances more than true time, whichever nodes pro
   );
 });
 
+test('a proposer whose clock is 5 % fast does not end a time to live early', () => {
+  const nodes = new Nodes([1.05, 1, 1]);
+  // Node 1 proposes a key that lives for a minute.
+  nodes.propose(1, [0, 2]);
+  const endMs = nodes.timeAt(1) + 60_000;
+
+  // After 59 seconds, the clock of node 0 shows almost 62, and it proposes the next entry.
+  nodes.now += 59_000;
+  nodes.propose(0, [1, 2]);
+  assert.ok(nodes.timeAt(1) < endMs);
+
+  nodes.now += 1000;
+  nodes.propose(0, [1, 2]);
+  assert.ok(nodes.timeAt(1) >= endMs);
+});
+
 test('many entries, slow ones and rival proposers hardly slow the group’s time down', () => {
   const nodes = new Nodes([1, 1, 1]);
   nodes.propose(0, [1, 2]);

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { votersNamed } from '../core/samples.js';
+import { Cluster } from '../sim/cluster.js';
+import { count, counter } from '../sim/counter.js';
 import { TestGroup } from './test-group.js';
 
 const NEWCOMER = { id: 'x', url: 'http://x:1' };
@@ -41,4 +43,15 @@ test('a new member is contacted only if the change is possible', async () => {
   await group.pass(100);
   assert.deepEqual(group.invited, ['x']);
   assert.equal(group.takeProposals().length, 1);
+});
+
+test('a running voter cannot be removed while the group needs it for its quorum', async () => {
+  const cluster = await Cluster.start({ machines: () => [counter()] });
+  const [dead = '', running = ''] = cluster.others;
+  const group = cluster.group(cluster.master);
+  cluster.kill(dead);
+
+  // The master and the running voter could choose this change, but afterwards every value would need the dead one.
+  await assert.rejects(cluster.result(group.members.remove(running)), { code: 'would-lose-quorum' });
+  assert.equal((await cluster.result(group.proposals.submit(count('still works')))).result, 1);
 });

@@ -1,6 +1,7 @@
 // A node is started with an old copy of its disk. Its peers know what it has forgotten.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PaxmeshError } from '../../src/engine/errors.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
 
@@ -59,6 +60,34 @@ for (const earlierStarts of [0, 2]) {
     await cluster.until('the peer has told it', () => oldCopy.test(problems(cluster, node)));
   });
 }
+
+test('a node with an old copy does not vote while the report of its peer is lost', async () => {
+  const cluster = await Cluster.start();
+  const { master, others } = cluster;
+  const [node = '', away = ''] = others;
+  // The disk is copied, and the peers see the node start once more.
+  cluster.kill(node);
+  const putBack = cluster.copyDisk(node);
+  await cluster.startNode(node);
+  await cluster.run(2000);
+
+  // Only the master and the node have the next value. The master dies, and the node forgets its vote.
+  cluster.kill(away);
+  await write(cluster, master, 1);
+  cluster.kill(master);
+  cluster.kill(node);
+  putBack();
+
+  // The third node could tell it that, but only its other messages arrive. It proposes a value for the same instance.
+  cluster.isLost = ({ to, message }) => to === node && message.type === 'position';
+  await cluster.startNode(away);
+  await cluster.startNode(node);
+  const other = cluster.group(away).proposals.submit({ machine: 'log', ...jsonDraft('other') }, { route: 'local' });
+  await assert.rejects(cluster.result(other), PaxmeshError);
+
+  cluster.isLost = () => false;
+  await cluster.until('the report has arrived', () => oldCopy.test(problems(cluster, node)));
+});
 
 test('nodes that are killed and started again keep their votes', async () => {
   const cluster = await Cluster.start({ leaseMs: 1000 });

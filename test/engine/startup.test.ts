@@ -3,6 +3,8 @@ import { test } from 'node:test';
 import { NO_BALLOT } from '../../src/core/ballot.js';
 import { startingPoint } from '../../src/engine/group/starting-point.js';
 import type { Damage, LogRecord, StoredGroup } from '../../src/engine/log-store.js';
+import { messageTo, ReplicaHarness } from '../core/replica-harness.js';
+import { ballot, votersNamed } from '../core/samples.js';
 
 const record = (instance: number, chosen: boolean): LogRecord => {
   const value = { id: `v${instance}`, bytes: new Uint8Array() };
@@ -51,6 +53,19 @@ test('a node with a missing entry learns it again before it votes', () => {
     lostVote: null,
     lostLog: 'checksum',
   });
+});
+
+test('a node that has deleted its copy of a group only votes again after a checkpoint', () => {
+  // The group left a after instance 49, so a deleted the log with its votes. Now the group returns.
+  const { open, vote, voting } = startingPoint({ ...stored(null), firstKept: 50 }, null);
+  const node = new ReplicaHarness({ open, vote, voting });
+
+  // c has been away from the beginning. A promise without the old vote would let it choose instance 0 again.
+  assert.deepEqual(node.deliver('c', { type: 'prepare', instance: 0, ballot: ballot(1, 'c') }).after, []);
+
+  node.step({ type: 'install', instance: 49, checksum: 0, membership: votersNamed('a', 'b', 'c') });
+  const out = node.deliver('b', { type: 'prepare', instance: 50, ballot: ballot(2, 'b') });
+  assert.equal(messageTo('b', 'promised', out).instance, 50);
 });
 
 test('a node that may have lost a vote does not vote', () => {

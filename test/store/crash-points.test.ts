@@ -2,9 +2,14 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { record } from '../../src/conformance/log-store-world.js';
+import { setImmediate } from 'node:timers/promises';
+import { one, record } from '../../src/conformance/log-store-world.js';
+import type { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { LOSSES, LossyDisk } from '../world/lossy-disk.js';
 import { crash, storeOn } from './crash.js';
+
+/** More operations of the disk than a commit or a trim needs. */
+const OPERATIONS = 30;
 
 test('no acknowledged commit is lost by a crash in any fifth operation of the disk, and a loss of power after it', async () => {
   const commits = 60;
@@ -14,19 +19,63 @@ test('no acknowledged commit is lost by a crash in any fifth operation of the di
   }
 });
 
-test('a segment whose index was just removed is not taken for one with a missing end', async () => {
-  await crash({ seed: 1, commits: 120, stopAt: 129, loss: 'killed' });
+/** Commits a vote for each group that is large enough to get its own segment. */
+async function vote(store: SegmentStore, ...groups: readonly string[]): Promise<void> {
+  for (const group of groups) await store.commit(one(group, record(0, 'x'.repeat(70_000))));
+}
+
+/** Opens a store and runs `work`. Kills the process afterwards, unless the disk stops first, and returns the disk of the next one. */
+async function killed(disk: LossyDisk, work: (store: SegmentStore) => Promise<void>): Promise<LossyDisk> {
+  const store = storeOn(disk);
+  await store.open();
+  await work(store).catch((error: unknown) => {
+    if (disk.stoppedIn === null) throw error;
+  });
+  // The store saves indexes in the background.
+  await setImmediate();
+  disk.stop();
+  return disk.restarted('killed');
+}
+
+async function assertHasVote(disk: LossyDisk, group: string, when: string): Promise<void> {
+  const store = storeOn(disk);
+  await store.open();
+  const { last, damage } = await store.load(group);
+  assert.deepEqual([last?.instance, damage], [0, []], when);
+  await store.close();
+}
+
+test('a segment whose removal was interrupted is not taken for one with a missing end', async () => {
+  for (let operation = 1; operation <= OPERATIONS; operation++) {
+    const disk = new LossyDisk(() => 0.5);
+    const restarted = await killed(disk, async (store) => {
+      await vote(store, 'idle', 'second', 'third', 'fourth', 'fifth');
+      // The third segment goes first, so only its index shows that the second one is complete.
+      await store.trim('third', 1);
+      disk.stopAt = disk.operations + operation;
+      await store.trim('second', 1);
+    });
+    await assertHasVote(restarted, 'idle', `killed at operation ${operation}`);
+  }
 });
 
-// These runs stop while the index of a segment is saved.
-for (const [seed, stopAt] of [
-  [6, 34],
-  [9, 34],
-] as const) {
-  test(`an index that was not synced is not trusted (seed ${seed}, operation ${stopAt})`, async () => {
-    await crash({ seed, commits: 90, stopAt, loss: 'killed' });
-  });
-}
+test('an index that was not synced is not trusted', async () => {
+  for (let operation = 1; operation <= OPERATIONS; operation++) {
+    // The process is killed while it begins the second segment, and writes the index of the first one.
+    const disk = new LossyDisk(() => 0.5);
+    const restarted = await killed(disk, async (store) => {
+      await vote(store, 'idle');
+      disk.stopAt = disk.operations + operation;
+      await vote(store, 'second');
+    });
+    // The next process removes the second segment, so only that index shows that the first one is complete.
+    const last = await killed(restarted, async (store) => {
+      await vote(store, 'third', 'fourth');
+      await store.trim('second', 1);
+    });
+    await assertHasVote(last.restarted('lost'), 'idle', `killed at operation ${operation}, and then lost power`);
+  }
+});
 
 // The last flush may be in the memory of the system only. Each opening writes it again, so an interrupted one must not hide it.
 test('what a store returns survives a loss of power, also when the opening before was interrupted', async () => {
