@@ -26,13 +26,9 @@ export const DEPARTURES: readonly Planted[] = [
 export async function exploreWith(mistake: string, setting: Setting | PlacesSetting): Promise<Exploration> {
   const mutant = [...DEPARTURES, ...CORE_MUTANTS].find(({ name }) => name === mistake);
   if (mutant === undefined) throw new Error(`there is no mutant "${mistake}"`);
-  return withMutant(
-    mutant,
-    async (root) => {
-      const load = (file: string) => import(pathToFileURL(join(root, 'test', 'explore', file)).href);
-      if ('values' in setting) return ((await load('explorer.js')) as Explorer).explore(setting);
-      return ((await load('places.js')) as PlacesExplorer).explorePlaces(setting);
-    },
-    ['src', 'packages/client/src', 'test/core', 'test/explore'],
-  );
+  return withMutant(mutant, async (root) => {
+    const load = (file: string) => import(pathToFileURL(join(root, 'test', 'explore', file)).href);
+    if ('values' in setting) return ((await load('explorer.js')) as Explorer).explore(setting);
+    return ((await load('places.js')) as PlacesExplorer).explorePlaces(setting);
+  });
 }

@@ -1,15 +1,16 @@
 // Finds mutants that have lost their code at once, without running them.
 import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { DEPARTURES } from '../explore/planted.js';
 import { WORLD_MUTANTS } from '../world/mutants/index.js';
 import { CODE } from './mutants/code.js';
 import { MUTANTS } from './mutants/index.js';
-import { changed } from './mutants/plant.js';
-import { RARE_MUTANTS } from './mutants/rare-mutants.js';
+import { changed, PROGRAM } from './mutants/plant.js';
 import { INVARIANTS } from './violation.js';
 
-const PLANTED = [...MUTANTS, ...RARE_MUTANTS, ...WORLD_MUTANTS, ...DEPARTURES];
+const PLANTED = [...MUTANTS, ...WORLD_MUTANTS, ...DEPARTURES];
 
 test('the code that mutants change is there once, and every listed rule has a mutant', async () => {
   const faults: string[] = [];
@@ -24,8 +25,16 @@ test('the code that mutants change is there once, and every listed rule has a mu
   assert.deepEqual(listed.toSorted(), [...broken].toSorted());
 });
 
+test('the scripted test of each rare mutant exists', async () => {
+  for (const mutant of [...MUTANTS, ...WORLD_MUTANTS]) {
+    if (!('file' in mutant)) continue;
+    const source = await readFile(join(PROGRAM, '..', mutant.file), 'utf8');
+    assert.ok(source.includes(`test('${mutant.test}'`), `${mutant.file} lacks the test of "${mutant.name}"`);
+  }
+});
+
 test('every invariant of the simulator has a mutant that violates it', () => {
-  const violated = new Set<string>(MUTANTS.map(({ caught }) => caught.invariant));
+  const violated = new Set<string>(MUTANTS.flatMap((mutant) => ('rule' in mutant ? [mutant.rule] : [])));
   // Whatever else goes wrong: there is nothing to plant.
   violated.add('no-surprises');
   assert.deepEqual(

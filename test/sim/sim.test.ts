@@ -20,8 +20,8 @@ const PROFILES: readonly Profile[] = [
 
 for (const [place, profile] of PROFILES.entries()) {
   test(`no invariant is violated in profile ${profile}`, async () => {
-    // This seed passes all messages through the codec of the mesh.
-    const seed = 40_004;
+    // Every fourth seed passes all messages through the codec of the mesh.
+    const seed = 4;
     const report = await runSeed({ seed, profile });
     assert.equal(report.failure, null);
     assert.ok(report.chosen > 0, 'nothing was ever chosen');
@@ -34,16 +34,17 @@ for (const [place, profile] of PROFILES.entries()) {
 
 test('a failing seed is printed with its transcript and how to replay it', async () => {
   const mutant = MUTANTS.find(({ name }) => name === 'messages leave before the flush');
-  assert.ok(mutant !== undefined);
-  const { seed, profile, invariant } = mutant.caught;
+  assert.ok(mutant !== undefined && 'rule' in mutant);
+  const { scenario: profile, rule: invariant } = mutant;
   const { status, stdout } = await withMutant(mutant, async (root) => {
     const program = join(root, 'test', 'sim', 'run.js');
-    return spawnSync(process.execPath, [program, '--seed', String(seed), '--profile', profile], { encoding: 'utf8' });
+    return spawnSync(process.execPath, [program, '--count', '100', '--profile', profile], { encoding: 'utf8' });
   });
   assert.equal(status, 1);
-  assert.match(stdout, new RegExp(`^seed ${seed} of profile ${profile} violates ${invariant} \\(`, 'm'));
+  const [, seed] = new RegExp(`^seed (\\d+) of profile ${profile} violates ${invariant} \\(`, 'm').exec(stdout) ?? [];
+  assert.ok(seed !== undefined, stdout);
   assert.match(stdout, / n\d +\S+ -> n\d: prepare 0 at 1\.n\d$/m);
   assert.match(stdout, / FAILED .*durable-before-sent: n\d \S+ prepare /);
   assert.ok(stdout.includes(`npm run sim -- --seed ${seed} --profile ${profile}`), stdout);
-  assert.match(stdout, /^1 seeds, 1 failed, /m);
+  assert.match(stdout, new RegExp(`^${seed} seeds, 1 failed, `, 'm'));
 });

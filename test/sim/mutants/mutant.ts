@@ -1,6 +1,5 @@
-// A mutant is a small, known mistake planted in the compiled program. The simulator has to report it as a violation of one
-// invariant, so each mutant proves that a checker works.
-// What it changes is listed in code.ts.
+// A mutant is a small, known mistake planted in the compiled program; code.ts lists the code that it changes.
+// A simulator must report it, which proves that a checker works. If few seeds reach the mistake, a scripted test must fail instead.
 import type { Profile } from '../profiles.js';
 import type { Invariant } from '../violation.js';
 
@@ -10,28 +9,30 @@ export interface Planted {
   readonly changes: Readonly<Record<string, Change>>;
 }
 
-export interface Mutant extends Planted {
-  readonly caught: Caught;
-}
-
 /** Applied to the code with String.replace. */
 export type Change = readonly [pattern: string | RegExp, replacement: string];
 
-/** The invariant that must be violated, and the seed that showed it last. */
-export interface Caught {
-  readonly invariant: string;
-  readonly profile: Profile;
-  readonly seed: number;
+export interface SearchedMutant extends Planted {
+  /** The profile or workload whose seeds are searched. */
+  readonly scenario: string;
+  /** Text that the reported failure must contain: an invariant of the simulator, or words of a workload's check. */
+  readonly rule: string;
 }
 
-export function mutant(
-  name: string,
-  changes: Mutant['changes'],
-  invariant: Invariant,
-  profile: Profile,
-  seed: number,
-): Mutant {
-  return { name, changes, caught: { invariant, profile, seed } };
+export interface ScriptedMutant extends Planted {
+  /** The source file of the test, from the root of the repository. */
+  readonly file: string;
+  readonly test: string;
+}
+
+export type Mutant = SearchedMutant | ScriptedMutant;
+
+export function mutant(name: string, changes: Planted['changes'], rule: Invariant, scenario: Profile): SearchedMutant {
+  return { name, changes, scenario, rule };
+}
+
+export function scripted(name: string, changes: Planted['changes'], file: string, test: string): ScriptedMutant {
+  return { name, changes, file, test };
 }
 
 /** Leaves the statement out. */

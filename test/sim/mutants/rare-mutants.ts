@@ -1,40 +1,156 @@
-// Mistakes that the simulator reports only after hundreds or thousands of seeds. `npm run mutants -- --search` includes them, and
-// .ci/run does not. The recorded seeds are of the version in which the mistake was found.
-import { always, instead, type Mutant, mutant, skip } from './mutant.js';
+// Mistakes that few seeds reach, so that each has a scripted test.
+import { after, always, instead, type Mutant, scripted, skip } from './mutant.js';
 
 export const RARE_MUTANTS: readonly Mutant[] = [
-  mutant(
+  // With five nodes, another value may have been chosen at this instance in the meantime.
+  scripted(
+    'a message about the next instance counts as success',
+    {
+      'later-instance-is-a-hint': after(
+        `if (message.instance === this.open + 1 && this.acceptor.vote !== null && sameBallot(this.acceptor.vote.ballot, message.ballot)) {
+          const chosen = { type: 'chosen', instance: this.open, ballot: message.ballot, checksum: this.checksum };
+          this.step({ type: 'deliver', from, store, message: chosen }, now, out);
+        }`,
+      ),
+    },
+    'test/core/races.test.ts',
+    'an accept for the next instance does not confirm the vote of the same ballot',
+  ),
+  scripted(
+    'the last reported vote wins',
+    { 'highest-vote-wins': after('if (message.vote !== null) phase.highestVote = message.vote;') },
+    'test/core/races.test.ts',
+    'a chosen value survives when an older vote is reported after it',
+  ),
+  scripted(
+    'a closed instance is voted on again',
+    {
+      'votes-on-open-instance': ['===', '<='],
+      'accept-continues-my-log': [' &&', ' && message.instance === this.open &&'],
+    },
+    'test/core/races.test.ts',
+    'a late accept does not overwrite a value that the node has learned',
+  ),
+  scripted(
+    'new members do not end the right to skip prepare',
+    { 'prepare-for-new-members': skip },
+    'test/core/races.test.ts',
+    'promises of the old members do not let a proposer skip phase one with the new members',
+  ),
+  scripted(
+    'an empty store votes in a bootstrap',
+    { 'bootstrap-needs-consent': skip },
+    'test/core/races.test.ts',
+    'a founder whose store was wiped does not help to found the group again',
+  ),
+  // With one refusal and one silent voter out of three, a ballot is neither won nor lost by count.
+  scripted(
+    'a ballot that one voter has rejected waits for the silent ones',
+    { 'one-rejection-is-enough': skip },
+    'test/core/retries.test.ts',
+    'one rejection is enough for a higher ballot soon, however long the resend interval has grown',
+  ),
+  // A node distrusts a peer that says it lags and never teaches it. The peer may be honest, and its answers lost.
+  scripted(
+    'a peer whose answers were lost is ignored',
+    { 'ignored-peers-are-asked': instead('return null;'), 'learning-restores-trust': skip },
+    'test/core/races.test.ts',
+    'a node that has stopped believing a peer still learns from it when its answers arrive again',
+  ),
+  scripted(
+    'nobody finishes a vote that its proposer left open',
+    { 'open-votes-are-finished': skip },
+    'test/core/races.test.ts',
+    'the voters of an idle group finish an instance whose proposer has died',
+  ),
+  // The master's clock may be slow and the others' fast.
+  scripted(
+    'the lease has no margin for drift',
+    { 'drift-margin': ['0.1', '0'] },
+    'test/engine/lease-keeper.test.ts',
+    'with clocks that are 5 % wrong, the master stops before another node may begin',
+  ),
+  // A master without a quorum queued a renewal every half second. When the quorum was back, the oldest counted.
+  scripted(
+    'lease proposals pile up',
+    { 'one-lease-proposal': [/=> .*? && /, '=> '] },
+    'test/engine/lease-keeper.test.ts',
+    'of the attempts to acquire the lease that waited for a quorum, only the newest is sent',
+  ),
+  scripted(
+    'a node votes again in a group that it has deleted',
+    { 'no-vote-in-a-deleted-log': skip },
+    'test/engine/startup.test.ts',
+    'a node that has deleted its copy of a group only votes again after a checkpoint',
+  ),
+  // The rule took the member's present role for the role that it was added with.
+  scripted(
+    'a new address ends the wait for a vote',
+    { 'move-keeps-candidacy': [/\?\? \w+\(member\)/, '?? member.role'] },
+    'test/core/membership-change.test.ts',
+    'a new address changes neither the role of a member nor its candidacy',
+  ),
+  scripted(
+    'a change that costs the quorum is accepted',
+    { 'quorum-survives-change': [/=.*/, '= null;'] },
+    'test/engine/members.test.ts',
+    'a running voter cannot be removed while the group needs it for its quorum',
+  ),
+  scripted(
+    'a checkpoint lacks the executed commands',
+    { 'snapshot-has-ids': skip },
+    'test/state/group-snapshot.test.ts',
+    'a command in a snapshot is not executed again when a second copy is chosen after it',
+  ),
+  scripted(
+    'the group’s time trusts fast clocks',
+    { 'group-time-allows-for-drift': ['1.05', '1'] },
+    'test/engine/group-clock.test.ts',
+    'a proposer whose clock is 5 % fast does not end a time to live early',
+  ),
+  scripted(
+    'a read uses the answers of a round that began before it',
+    {
+      'round-has-its-reads': ['reads: ', 'reads: this.current = '],
+      'reads-join-next-round': [/^/, 'this.current?.push(read); '],
+    },
+    'test/engine/machine-queries.test.ts',
+    'a read that comes during a round waits for the next one, which serves all waiting reads',
+  ),
+  scripted(
+    'a full disk deletes values that are kept',
+    { 'values-outlive-a-full-disk': instead('return NONE;') },
+    'test/engine/kept-values.test.ts',
+    'nodes whose disks fill up together keep the values, and say what to do',
+  ),
+  scripted(
     'a node votes before its peers have said what they know about its store',
     { 'peers-report-first': always },
-    'agreement',
-    'damaged-log',
-    1441,
+    'test/engine/old-copy.test.ts',
+    'a node with an old copy does not vote while the report of its peer is lost',
   ),
   // The answer to forward 3 of a dead process was taken for the answer to forward 3 of the next one.
-  mutant(
+  scripted(
     'every process numbers its forwards from 0',
     { 'forward-numbers-are-new': [/=.*/, '= 0;'] },
-    'acknowledged-is-kept',
-    'lagging-learner',
-    5866,
+    'test/engine/forward-numbers.test.ts',
+    'a restarted node does not reuse the numbers of its forwards',
   ),
   // A mistake in the simulated network. No link of the mesh does this, and a refusal with outcome none relies on it.
-  mutant(
+  scripted(
     'a refused forward arrives again on the next link',
     { 'forwards-do-not-echo': instead('return true;') },
-    'honest-outcome',
-    'short-log',
-    3132,
+    'test/sim/network.test.ts',
+    'a forward can arrive again on the next link, unless it was refused',
   ),
   // A mistake in the checker. A vote at a lower ballot than the one that chose the value may be replaced.
-  mutant(
+  scripted(
     'the checker takes every vote for a chosen value for one that chose it',
     { 'votes-that-chose': [/ && .*/, ';'] },
-    'stability',
-    'five-nodes',
-    58346,
+    'test/sim/agreement-checker.test.ts',
+    'the checker lets a node replace its vote for the chosen value only if that vote did not choose it',
   ),
-  mutant(
+  scripted(
     'an older checkpoint is installed',
     {
       'newer-offers-only': [/\(.*? \|\| /, '('],
@@ -42,24 +158,38 @@ export const RARE_MUTANTS: readonly Mutant[] = [
       'open-may-have-passed': skip,
       'install-only-newer': skip,
     },
-    'in-order',
-    'short-log',
-    497,
+    'test/engine/checkpoint-install.test.ts',
+    'an offer that arrives after the node has caught up does not set its state back',
   ),
   // The log stayed too long until the next entry came.
-  mutant(
+  scripted(
     'entries applied while the store was away are not trimmed',
     { 'trim-after-outage': skip },
-    'bounded',
-    'throwing-machine',
-    1611,
+    'test/engine/trim-after-outage.test.ts',
+    'entries that were applied while the store was down are trimmed when it returns',
   ),
   // After a pause the master compared the member with a position of the past.
-  mutant(
+  scripted(
     'a member is promoted for what it had long ago',
     { 'old-mark-expires': skip },
-    'promoted-has-caught-up',
-    'members-at-random',
-    30,
+    'test/engine/reconciler.test.ts',
+    'after a pause, a learner needs more than what was chosen before the pause',
+  ),
+  scripted(
+    'the index of a segment is removed before the segment',
+    {
+      'segment-goes-before-index': [
+        /.*/,
+        'await this.#store.disk.remove(positionsFile(segment.number)); segment.isIndexed = false; $&',
+      ],
+    },
+    'test/store/crash-points.test.ts',
+    'a segment whose removal was interrupted is not taken for one with a missing end',
+  ),
+  scripted(
+    'the index of a segment has its name before it is synced',
+    { 'index-is-named-when-synced': [/=.*/, '= path;'], 'index-is-renamed': skip },
+    'test/store/crash-points.test.ts',
+    'an index that was not synced is not trusted',
   ),
 ];

@@ -17,6 +17,15 @@ export const locks: Workload = async (scene) => {
   const { random } = scene;
   let last: Holder = { name: '', lock: null, keepsUntil: 0 };
 
+  /** The holder can't renew, and can only tell by its clock that the lock has ended. */
+  const freeze = (name: string): void => {
+    const { world } = scene.simulation;
+    const process = scene.process(name);
+    scene.story.add(name, 'is frozen');
+    process.pause();
+    world.after(2 * TTL_MS, () => process.resume(), world.test);
+  };
+
   /** Runs in the client that has just got the lock. */
   const work = async (name: string, lock: Lock, askedAt: number): Promise<void> => {
     const { name: other, lock: held, keepsUntil } = last;
@@ -29,6 +38,7 @@ export const locks: Workload = async (scene) => {
       last = { name, lock: null, keepsUntil: askedAt + TTL_MS };
       await scene.die(name);
     }
+    if (random.below(4) === 0) freeze(name);
     for (let turns = random.below(8); turns > 0 && lock.isHeld; turns--) await pause(500);
   };
 
