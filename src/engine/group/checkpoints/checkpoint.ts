@@ -61,7 +61,7 @@ export function isComplete(checkpoint: Checkpoint | null): boolean {
   return checkpoint?.isPartial !== true;
 }
 
-export function viewOf({ instance, bytes, checksum, takenAt }: Omit<Checkpoint, 'name' | 'crc'>): CheckpointView {
+export function viewOf({ instance, bytes, checksum, takenAt }: Checkpoint): CheckpointView {
   return {
     instanceId: instance,
     bytes,
