@@ -8,8 +8,7 @@ import type { Upgrade } from '../http/upgrade.js';
 import type { BuiltInMachine } from '../state/built-in-machine.js';
 import type { InProcessClients } from './in-process.js';
 
-export interface Feature<Machine extends BuiltInMachine = BuiltInMachine, Reader = unknown>
-  extends NodeFeature<Machine, Reader> {
+export interface Feature<Machine extends BuiltInMachine = BuiltInMachine> extends NodeFeature<Machine> {
   /** Called for each node inside an app, before its store is open. */
   embed?(host: Host): Embedded;
 }

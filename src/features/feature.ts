@@ -2,8 +2,6 @@ import type { HttpFeature } from '../http/features.js';
 import type { BuiltInMachine, StateFeature } from '../state/built-in-machine.js';
 
 /** What it puts on the log, and how callers reach it. */
-export interface Feature<Machine extends BuiltInMachine = BuiltInMachine, Reader = unknown>
-  extends StateFeature<Machine, Reader>,
-    HttpFeature {
+export interface Feature<Machine extends BuiltInMachine = BuiltInMachine> extends StateFeature<Machine>, HttpFeature {
   readonly name: string;
 }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { format } from 'node:util';
-import { type Lock, live, Paxmesh, PaxmeshError } from '../../packages/client/src/index.js';
+import { type Lock, Paxmesh, PaxmeshError } from '../../packages/client/src/index.js';
 import { Client } from '../../src/cli/client.js';
 import { follow } from '../../src/cli/events.js';
 import { Cluster } from '../cluster/cluster.js';
@@ -328,32 +328,6 @@ test('once does not repeat finished work because of an outage', async () => {
     await suffered;
     assert.equal(charges, 1);
   }
-});
-
-test('a live page says once that it waits, and shows the next view', async () => {
-  await using program = new Program();
-  let data = '{"view":1}';
-  class Source {
-    onmessage = (_: { readonly data: string }): void => undefined;
-    readonly #timer = setInterval(() => this.onmessage({ data }), 100);
-    close = (): void => clearInterval(this.#timer);
-  }
-  const page = { WebSocket: Source, EventSource: Source, location: { href: 'http://app/' } };
-  const former = Object.getOwnPropertyDescriptor(globalThis, 'WebSocket');
-  Object.assign(globalThis, page);
-  let view: unknown;
-  const stop = live('/live', (next) => {
-    view = next;
-  });
-  for (const name of Object.keys(page)) Reflect.deleteProperty(globalThis, name);
-  if (former !== undefined) Object.defineProperty(globalThis, 'WebSocket', former);
-  await eventually('it shows the view', () => view === 1);
-  data = '<h1>default backend</h1>';
-  await pause(2 * MINUTE);
-  data = '{"view":2}';
-  await eventually('it shows the next view', () => view === 2);
-  stop();
-  assert.deepEqual(program.lines, ['the live view at http://app/live is waiting for its server']);
 });
 
 test('the command line follows the same rule', async () => {

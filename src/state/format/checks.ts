@@ -54,8 +54,8 @@ export function integer(min: number, max = Number.MAX_SAFE_INTEGER): Check<numbe
   return rule(`be an integer from ${min} to ${max}`, (value) => isInRange(value as number));
 }
 
-export function atLeast(min: number, words = `be a number, at least ${min}`): Check<number> {
-  return rule(words, (value) => Number.isFinite(value) && (value as number) >= min);
+export function atLeast(min: number): Check<number> {
+  return rule(`be a number, at least ${min}`, (value) => Number.isFinite(value) && (value as number) >= min);
 }
 
 export function textOf(min: number, max: number): Check<string> {
@@ -111,11 +111,6 @@ export function orNull<T>(check: Check<T>): Check<T | null> {
 /** Returns `otherwise` for an absent value, and for null, which many programs write for members that they don't set. */
 export function or<T, U>(otherwise: U, check: Check<T>): Check<T | U> {
   return (value, name) => (value === undefined || value === null ? otherwise : check(value, name));
-}
-
-/** Accepts what one of the checks accepts. */
-export function either(words: string, ...checks: readonly Check[]): Check {
-  return rule(words, (value) => checks.some((check) => !(orBadCommand(() => check(value, '')) instanceof BadCommand)));
 }
 
 export function list<T>(check: Check<T>, max = Number.POSITIVE_INFINITY, min = 0): Check<readonly T[]> {

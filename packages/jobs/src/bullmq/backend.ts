@@ -220,11 +220,11 @@ export class PaxmeshBackend extends EventEmitter implements IQueueBackend {
 
   /** Lets idle workers of this process take the jobs that were just added. */
   #wakeIdle(count: number): void {
-    const { workers } = this.#connection;
+    const { idle, isEnding } = this.#connection;
     const send = this.#calls.do.bind(this.#calls);
     let left = count;
-    for (const worker of workers.idle) {
-      if (left === 0 || workers.isEnding) return;
+    for (const worker of idle) {
+      if (left === 0 || isEnding) return;
       if (worker.qualifiedName === this.qualifiedName && worker.takeEarly(send)) left -= 1;
     }
   }

@@ -28,8 +28,6 @@ interface Keys {
 export interface PaxmeshClient {
   machine(name: string): Machine;
   readonly kv: Keys;
-  /** The client of the workers that get the jobs, if it isn't this one. */
-  readonly workersOf?: PaxmeshClient;
   /**
    * Only the client of a node in this process has this method. The node runs the task before it stops, unless the
    * returned function was called.

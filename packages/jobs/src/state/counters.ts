@@ -1,7 +1,7 @@
 import { Counters, RowFormat, type Tables } from 'paxmesh/feature';
 
 interface JobNumbers {
-  /** Increases with each position: of a job in its queue, an event, or a command that waits. */
+  /** Increases with each position: of a job in its queue, or of an event. */
   readonly place: number;
   /** Number of the last added job. */
   readonly job: number;

@@ -70,8 +70,6 @@ export interface Work {
   readonly log: Log | null;
   /** How many rows the log shows. */
   readonly logCount: number;
-  /** The names and results of its steps. Removed when the job is completed. */
-  readonly steps: Log | null;
 }
 
 export const NO_WORK: Work = {
@@ -91,14 +89,7 @@ export const NO_WORK: Work = {
   stalledMax: null,
   log: null,
   logCount: 0,
-  steps: null,
 };
-
-/**
- * An update in a job only takes effect while the worker still has the job. With `step`, it also stores the result of that
- * part of the job, as JSON text.
- */
-export type HeldJob = readonly [queue: string, id: string, token: string, step?: string, result?: string];
 
 export interface Job<Queue = { readonly key: string }> {
   readonly queue: Queue;
@@ -234,7 +225,6 @@ const WORK_FORMAT = new RowFormat<Work>({
   log: logFormat,
   logCount: null,
   stalledMax: null,
-  steps: logFormat,
 });
 
 const workFormat: MemberFormat<Work | null> = {

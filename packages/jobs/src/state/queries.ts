@@ -83,13 +83,6 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
 
   job: question({ id }, ({ id }, queue) => writtenOf(queue.jobs.get(id))),
 
-  /** Returns the name and the result of each finished step, as JSON text. */
-  steps: question({ id }, ({ id }, queue) => {
-    const rows: string[] = [];
-    for (let each = queue.jobs.get(id)?.work?.steps ?? null; each !== null; each = each.before) rows.push(each.row);
-    return rows;
-  }),
-
   state: question({ id }, ({ id }, queue) => stateOf(queue.jobs.get(id))),
 
   isFinished: question({ id }, ({ id }, queue) => {

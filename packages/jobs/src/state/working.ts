@@ -115,7 +115,7 @@ export function finish(at: Moment, job: Job, target: Finished, value: string, fi
   const ended = { ...former, ...RELEASED, ...fields, attemptsMade, finishedOn: at.now };
   const work: Work =
     target === 'completed'
-      ? { ...ended, returnvalue: value, steps: null }
+      ? { ...ended, returnvalue: value }
       : { ...ended, failedReason: value, deferredFailure: null };
   const isKept = keep.count !== 0;
   const finished = isKept ? move(at, job, target, at.now, { work }) : job;
