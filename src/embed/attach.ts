@@ -57,7 +57,6 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
   };
   appServer.isAttaching = true;
   try {
-    await runtime.loaded;
     await runtime.start(START_MS_MAX);
     appServer.isAttaching = false;
   } catch (error) {

@@ -29,7 +29,6 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   const edge = new NodeEdge(runtime, options.http !== false);
   // For an app that is closed before it is ready.
   app.addHook('onClose', () => runtime.close());
-  await runtime.loaded;
   app.decorate('paxmesh', new EmbeddedNode(runtime));
   server.share(await mount(app, edge, prefix.slice(app.prefix.length), origins.length > 0));
   app.addHook('onReady', () => {

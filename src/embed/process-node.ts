@@ -1,56 +1,40 @@
-// The only node of this process, for functions that an app imports. They can be called before there is one.
-import type { Embedded, Host, NodeDecorations } from './features.js';
+// The only node of this process, for `cluster`, which an app can use before there is one.
+import type { InProcessClients } from './in-process.js';
+
+interface ProcessNode {
+  readonly clients: InProcessClients;
+  /** Fires when the node shuts down. */
+  readonly closing: AbortSignal;
+}
 
 const WARNING_MS = 3000;
 
-const hosts = new Set<Host>();
-/** The last one that has closed. Its state can be read until the process ends. */
-let closed: Host | null = null;
+const nodes = new Set<ProcessNode>();
 const waiting = new Set<() => void>();
-
 let warning: NodeJS.Timeout | undefined;
 
-/** Called when the app gets a node. Returns what features add to it. */
-export function joinProcess(host: Host, features: readonly Embedded[]): NodeDecorations {
-  const decorations = Object.assign({}, ...features.map((feature) => feature.decorateNode?.()));
+/** Called when the app gets a node. */
+export function joinProcess(node: ProcessNode): void {
   // An app can stop before its node has started.
-  if (host.closing.aborted) {
-    closed = host;
-    return decorations;
-  }
+  if (node.closing.aborted) return;
   clearTimeout(warning);
   warning = undefined;
-  hosts.add(host);
-  host.closing.addEventListener('abort', () => {
-    hosts.delete(host);
-    closed = host;
-  });
+  nodes.add(node);
+  node.closing.addEventListener('abort', () => nodes.delete(node));
   for (const wake of waiting) wake();
   waiting.clear();
-  return decorations;
 }
 
-/** Returns null if there is no node. */
-export function onlyHost(): Host | null {
-  if (hosts.size > 1) {
-    throw new TypeError('this process has several nodes, so use the functions of one of them, such as node.kv');
-  }
-  const [host = null] = hosts;
-  return host;
-}
-
-/** Also returns a node that has closed. */
-export function lastHost(): Host | null {
-  return onlyHost() ?? closed;
-}
-
-/** Resolves when the next node has come. */
-export async function nextHost(): Promise<Host> {
-  expectNode();
+/** Resolves with the clients of the node, as soon as there is one. */
+export async function clientsOfNode(): Promise<InProcessClients> {
   for (;;) {
+    const [node, other] = nodes;
+    if (other !== undefined) {
+      throw new TypeError('this process has several nodes, so use the functions of one of them, such as node.kv');
+    }
+    if (node !== undefined) return node.clients;
+    expectNode();
     await new Promise<void>((resolve) => waiting.add(resolve));
-    const host = onlyHost();
-    if (host !== null) return host;
   }
 }
 
