@@ -1,7 +1,7 @@
 // Orders of messages that random simulation rarely finds. Each test fails under a mutant of test/sim/mutants.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LAG_BELIEF_MS, OPEN_VOTE_MS } from '../../src/core/limits.js';
+import { BACKOFF_MS_MAX, LAG_BELIEF_MS, OPEN_VOTE_MS } from '../../src/core/limits.js';
 import type { ReplicaHost } from '../../src/core/replica.js';
 import { ballot, votersNamed } from './samples.js';
 import { Script } from './script.js';
@@ -46,6 +46,30 @@ test('a chosen value survives when an older vote is reported after it', () => {
   script.propose('a', 'z');
   script.collectPromises('a', 'b');
   script.collectVotes('a', 'b');
+  assert.deepEqual(script.log('a'), ['y']);
+});
+
+test('a late vote for an earlier ballot does not count for the next one', () => {
+  const script = new Script('abcde');
+  // b votes for x, and its answer is delayed.
+  script.propose('a', 'x');
+  script.collectPromises('a', 'bc');
+  script.deliver('a', 'accept', 'b');
+
+  // e wins phase one and votes for y, so c rejects a.
+  script.propose('e', 'y');
+  script.collectPromises('e', 'cd');
+  script.deliver('a', 'accept', 'c');
+  script.deliver('c', 'rejected', 'a');
+
+  // With its next ballot, a finds y, and gets a second vote for it.
+  script.run(BACKOFF_MS_MAX, 'a');
+  script.collectPromises('a', 'de');
+  script.collectVotes('a', 'd');
+
+  script.deliver('b', 'accepted', 'a');
+  assert.deepEqual(script.log('a'), [], 'the vote for x must not complete the majority for y');
+  script.collectVotes('a', 'e');
   assert.deepEqual(script.log('a'), ['y']);
 });
 

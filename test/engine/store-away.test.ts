@@ -61,6 +61,30 @@ test('a command gets its outcome even if the one before it in the same call gets
   assert.deepEqual(results, ['unknown', 2, 'unknown']);
 });
 
+test('a restarted node does not take the outcome for its former process for that of a new command', async () => {
+  const cluster = await Cluster.start({ machines: () => [counter()] });
+  const { master, others } = cluster;
+  const [id = '', third = ''] = others;
+  // The node forwards its first command while its store is away, and dies while the others wait for their disks.
+  const startStore = await cluster.stopStore(id);
+  const releases = [master, third].map((each) => cluster.hangDisk(each));
+  const old = assert.rejects(cluster.group(id).proposals.submit(count('old')));
+  await cluster.run(10);
+  cluster.kill(id);
+  await old;
+
+  // The first command of the next process has the same number.
+  startStore();
+  await cluster.startNode(id);
+  const call = cluster.group(id).proposals.submit(count('new'));
+  await cluster.run(10);
+
+  // The master applies the old command, and reports its outcome to the node.
+  for (const release of releases) release();
+  assert.deepEqual(await answers(cluster, [call]), [2]);
+  assert.ok(cluster.sent.some(({ to, message }) => to === id && message.type === 'outcomes'));
+});
+
 test('a result that cannot be sent to the node without a store is not kept, and nothing else breaks', async () => {
   const big: StateMachine = { name: 'big', apply: () => ({ result: 1n }) };
   const cluster = await Cluster.start({ machines: () => [big] });

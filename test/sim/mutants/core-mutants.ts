@@ -26,12 +26,6 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   ),
   mutant('promises of other ballots are counted', { 'promises-of-this-ballot': skip }, 'agreement', 'membership-churn'),
   mutant(
-    'votes of other ballots are counted',
-    { 'votes-of-this-ballot': skip },
-    'chosen-by-majority',
-    'idle-then-restart-all',
-  ),
-  mutant(
     'replies of earlier instances are counted',
     { 'replies-to-open-instance': ['===', '<='] },
     'chosen-by-majority',

@@ -192,4 +192,28 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/store/crash-points.test.ts',
     'an index that was not synced is not trusted',
   ),
+  scripted(
+    'votes of other ballots are counted',
+    { 'votes-of-this-ballot': skip },
+    'test/core/races.test.ts',
+    'a late vote for an earlier ballot does not count for the next one',
+  ),
+  scripted(
+    'the lease is counted from when it is applied',
+    { 'lease-from-proposal': [/^/, 'state &&= { ...state, startedAtMs: now }; '] },
+    'test/engine/lease-keeper.test.ts',
+    'the master counts its lease from before it proposed, and the others from when they applied it',
+  ),
+  scripted(
+    'a node takes an outcome that belongs to its former process for its own',
+    { 'outcomes-belong-to-a-process': ['report)', '{ ...report, origin: this.#group.origin })'] },
+    'test/engine/store-away.test.ts',
+    'a restarted node does not take the outcome for its former process for that of a new command',
+  ),
+  scripted(
+    'command numbers begin again when a group returns to a node',
+    { 'numbers-continue': skip },
+    'test/engine/places.test.ts',
+    'a server does not repeat its command numbers when a group returns to it',
+  ),
 ];

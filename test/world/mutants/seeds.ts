@@ -3,6 +3,6 @@ import { reportSeeds } from '../../sim/mutants/report-seeds.js';
 import { runSeed } from '../run-seed.js';
 
 await reportSeeds(async (seed, workload) => {
-  const { failure } = await runSeed(seed, workload, { watchesTurns: workload === 'crowd' });
+  const { failure } = await runSeed(seed, workload);
   return failure?.message ?? null;
 });
