@@ -17,6 +17,7 @@ import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { freePort, freePorts } from '../free-port.js';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
 import { scratchDirectory } from '../scratch.js';
+import { until } from '../until.js';
 import { ALONE } from './hosts.js';
 import { Inventory } from './inventory.js';
 
@@ -139,6 +140,16 @@ test('event streams of the app end when the server closes', async () => {
   const ended = assert.rejects(page.text());
   await node.close();
   await ended;
+});
+
+test('a response closes when its client leaves before an earlier request was answered', async () => {
+  const closed: Promise<unknown>[] = [];
+  const { url } = await open((_request, response) => closed.push(once(response, 'close')));
+  const socket = connect(Number(new URL(url).port), '127.0.0.1');
+  socket.write('GET /orders HTTP/1.1\r\nHost: shop\r\n\r\n'.repeat(2));
+  await until('both requests have arrived', () => closed.length === 2);
+  socket.resetAndDestroy();
+  await Promise.all(closed);
 });
 
 test('requests wait until the node has read its state', async () => {
