@@ -1,7 +1,7 @@
 // Explores a copy of the core with a mistake in it.
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { CORE_MUTANTS } from '../sim/mutants/core-mutants.js';
+import { MUTANTS } from '../sim/mutants/index.js';
 import type { Planted } from '../sim/mutants/mutant.js';
 import { withMutant } from '../sim/mutants/plant.js';
 import type { Exploration, Setting } from './explorer.js';
@@ -24,7 +24,7 @@ export const DEPARTURES: readonly Planted[] = [
 
 /** `mistake` is the name of one of these, or of the simulator's mutants. */
 export async function exploreWith(mistake: string, setting: Setting | PlacesSetting): Promise<Exploration> {
-  const mutant = [...DEPARTURES, ...CORE_MUTANTS].find(({ name }) => name === mistake);
+  const mutant = [...DEPARTURES, ...MUTANTS].find(({ name }) => name === mistake);
   if (mutant === undefined) throw new Error(`there is no mutant "${mistake}"`);
   return withMutant(mutant, async (root) => {
     const load = (file: string) => import(pathToFileURL(join(root, 'test', 'explore', file)).href);

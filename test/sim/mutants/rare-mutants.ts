@@ -1,5 +1,5 @@
 // Mistakes that few seeds reach, so that each has a scripted test.
-import { after, always, instead, type Mutant, scripted, skip } from './mutant.js';
+import { after, always, instead, type Mutant, scripted, skip, withoutLast } from './mutant.js';
 
 export const RARE_MUTANTS: readonly Mutant[] = [
   // With five nodes, another value may have been chosen at this instance in the meantime.
@@ -215,5 +215,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     { 'numbers-continue': skip },
     'test/engine/places.test.ts',
     'a server does not repeat its command numbers when a group returns to it',
+  ),
+  // Its store had failed for another reason. By opening it again it fenced the newer process.
+  scripted(
+    'an older process opens its store again',
+    { 'reopen-needs-the-owner': skip },
+    'test/store/memory-disk.test.ts',
+    'an older process cannot take the store back by opening it again',
+  ),
+  scripted(
+    'a damaged block is accepted',
+    { 'block-checksum': withoutLast, 'checkpoint-checksum': skip, 'section-checksum': withoutLast },
+    'test/engine/checkpoint-install.test.ts',
+    'a checkpoint with a changed byte is not installed, even if it can be read',
   ),
 ];

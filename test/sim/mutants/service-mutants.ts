@@ -76,8 +76,6 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     'standbys',
   ),
   mutant('a store takes writes of an older process', { 'writes-need-the-owner': never }, 'fenced', 'doubled-process'),
-  // Its store had failed for another reason. By opening it again it fenced the newer process.
-  mutant('an older process opens its store again', { 'reopen-needs-the-owner': skip }, 'fenced', 'doubled-process'),
   mutant(
     'a fenced process treats its store as a failing one',
     { 'fenced-is-final': [/=.*/, '= false;'] },
