@@ -7,24 +7,23 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, it, test } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
-import { buildEdge, type Edge } from '../helper.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 const CONNECTIONS_MAX = 10;
 
 describe('connections above the limit', () => {
-  let edge: Edge;
+  let served: ServedNode;
   let url: string;
   const sockets: Socket[] = [];
 
   beforeEach(async () => {
-    edge = await buildEdge({ connectionsMax: CONNECTIONS_MAX });
-    await edge.app.listen({ host: '127.0.0.1', port: 0 });
-    url = `http://127.0.0.1:${(edge.app.server.address() as AddressInfo).port}`;
+    served = await serveNode({ connectionsMax: CONNECTIONS_MAX });
+    url = `http://127.0.0.1:${await served.listen()}`;
   });
 
   afterEach(async () => {
     for (const socket of sockets.splice(0)) socket.destroy();
-    await edge.app.close();
+    await served.app.close();
   });
 
   async function until(holds: () => boolean): Promise<void> {
@@ -45,30 +44,29 @@ describe('connections above the limit', () => {
 
   it('when all connections are busy, requests are refused except health checks', async () => {
     const waiting = Array.from({ length: CONNECTIONS_MAX }, () =>
-      fetch(`${url}/v1/groups/main/instances?from=0&waitMs=60000`),
+      fetch(`${url}/v1/groups/main/instances?from=${served.first}&waitMs=60000`),
     );
-    await until(() => edge.main.readersWaiting === CONNECTIONS_MAX);
+    await until(() => served.longPolls === CONNECTIONS_MAX);
     const refused = await fetch(`${url}/v1/node`);
     const { code, detail } = (await refused.json()) as Record<string, unknown>;
     assert.deepEqual([refused.status, code, detail], [503, 'overloaded', 'all 10 connections of this node are busy']);
     assert.equal((await fetch(`${url}/livez`)).status, 200);
-    await edge.main.submit({ machine: 'log', encoding: 'json', bytes: Buffer.from('1') });
+    await served.commit('1');
     for (const answer of await Promise.all(waiting)) assert.equal(answer.status, 200);
     assert.equal((await fetch(`${url}/v1/node`)).status, 200);
   });
 
   it('one token keeps at most half of them busy, so that others can write', async () => {
-    await edge.app.close();
+    await served.app.close();
     const digest = (token: string) => createHash('sha256').update(token).digest();
-    edge = await buildEdge({
+    served = await serveNode({
       connectionsMax: CONNECTIONS_MAX,
       tokens: [
         { name: 'page', role: 'read', digest: digest('page-token') },
         { name: 'app', role: 'write', digest: digest('app-token') },
       ],
     });
-    await edge.app.listen({ host: '127.0.0.1', port: 0 });
-    url = `http://127.0.0.1:${(edge.app.server.address() as AddressInfo).port}`;
+    url = `http://127.0.0.1:${await served.listen()}`;
     const call = (token: string, path: string, init = {}) =>
       fetch(`${url}${path}`, { ...init, headers: { authorization: `Bearer ${token}` } });
     const feeds = Array.from({ length: CONNECTIONS_MAX / 2 }, () => call('page-token', '/v1/groups/main/events'));
@@ -81,16 +79,16 @@ describe('connections above the limit', () => {
     );
     assert.equal((await call('app-token', '/v1/groups/main/proposals', { method: 'POST', body: '1' })).status, 201);
     await (await feeds[0])?.body?.cancel();
-    await until(() => edge.main.openFollowers < CONNECTIONS_MAX / 2);
+    await until(() => served.subscriptions < CONNECTIONS_MAX / 2);
     assert.equal((await call('page-token', '/v1/groups/main/events')).status, 200);
   });
 
   it('a token gets its connections back when clients leave the server of an app', async (t) => {
-    await edge.app.close();
+    await served.app.close();
     const digest = createHash('sha256').update('page-token').digest();
-    edge = await buildEdge({ connectionsMax: CONNECTIONS_MAX, tokens: [{ name: 'page', role: 'read', digest }] });
-    await edge.app.ready();
-    const server = createServer(edge.app.routing).listen(0, '127.0.0.1');
+    served = await serveNode({ connectionsMax: CONNECTIONS_MAX, tokens: [{ name: 'page', role: 'read', digest }] });
+    await served.app.ready();
+    const server = createServer(served.app.routing).listen(0, '127.0.0.1');
     t.after(() => server.close().closeAllConnections());
     await once(server, 'listening');
     const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1/groups/main/events`;
@@ -98,15 +96,15 @@ describe('connections above the limit', () => {
       const feed = await fetch(address, { headers: { authorization: 'Bearer page-token' } });
       assert.equal(feed.status, 200);
       await feed.body?.cancel();
-      await until(() => edge.main.openFollowers === 0);
+      await until(() => served.subscriptions === 0);
     }
   });
 
   it('a client that is refused while it sends gets its answer', async () => {
     const waiting = Array.from({ length: CONNECTIONS_MAX }, () =>
-      fetch(`${url}/v1/groups/main/instances?from=0&waitMs=60000`),
+      fetch(`${url}/v1/groups/main/instances?from=${served.first}&waitMs=60000`),
     );
-    await until(() => edge.main.readersWaiting === CONNECTIONS_MAX);
+    await until(() => served.longPolls === CONNECTIONS_MAX);
     const socket = connect(Number(new URL(url).port), '127.0.0.1').pause();
     sockets.push(socket);
     const half = 'a'.repeat(1000);
@@ -116,7 +114,7 @@ describe('connections above the limit', () => {
     for (let others = 0; others < 3; others++) assert.equal((await fetch(`${url}/livez`)).status, 200);
     assert.equal(socket.closed, false);
     socket.write(half);
-    await edge.main.submit({ machine: 'log', encoding: 'json', bytes: Buffer.from('1') });
+    await served.commit('1');
     for (const each of await Promise.all(waiting)) assert.equal(each.status, 200);
   });
 
@@ -124,9 +122,9 @@ describe('connections above the limit', () => {
     const socket = connect(Number(new URL(url).port), '127.0.0.1');
     sockets.push(socket);
     socket.on('error', () => undefined);
-    const wait = 'GET /v1/groups/main/instances?from=0&waitMs=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n';
+    const wait = `GET /v1/groups/main/instances?from=${served.first}&waitMs=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n`;
     socket.write(wait.repeat(100));
-    await until(() => edge.main.readersWaiting === 100);
+    await until(() => served.longPolls === 100);
     assert.equal(socket.closed, false);
     socket.write(wait);
     await once(socket, 'close');
@@ -136,11 +134,11 @@ describe('connections above the limit', () => {
     const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/socket`);
     await once(socket, 'open');
     for (let id = 0; id < CONNECTIONS_MAX; id++) socket.send(JSON.stringify({ id, path: '/groups/main/events' }));
-    await until(() => edge.main.openFollowers === CONNECTIONS_MAX);
+    await until(() => served.subscriptions === CONNECTIONS_MAX);
     socket.send(JSON.stringify({ id: CONNECTIONS_MAX, path: '/groups/main/events' }));
     const [code] = await once(socket, 'close');
     assert.equal(code, 1013);
-    await until(() => edge.main.openFollowers === 0);
+    await until(() => served.subscriptions === 0);
   });
 
   it('a stream can be started and ended in the same packet', async () => {
@@ -153,38 +151,38 @@ describe('connections above the limit', () => {
     socket.send(JSON.stringify({ id: 1 }));
     socket.send(JSON.stringify({ id: 2, path: '/groups/main/events' }));
     wire.uncork();
-    await until(() => edge.main.openFollowers === 1);
+    await until(() => served.subscriptions === 1);
     socket.terminate();
-    await until(() => edge.main.openFollowers === 0);
+    await until(() => served.subscriptions === 0);
   });
 });
 
 test('a node does other work while a client starts a thousand streams', async () => {
-  const edge = await buildEdge({ connectionsMax: 2000 });
-  await edge.app.listen({ host: '127.0.0.1', port: 0 });
-  const socket = new WebSocket(`ws://127.0.0.1:${(edge.app.server.address() as AddressInfo).port}/v1/socket`);
+  const served = await serveNode({ connectionsMax: 2000 });
+  await served.app.listen({ host: '127.0.0.1', port: 0 });
+  const socket = new WebSocket(`ws://127.0.0.1:${(served.app.server.address() as AddressInfo).port}/v1/socket`);
   const upgraded = once(socket, 'upgrade');
   await once(socket, 'open');
   const [{ socket: wire }] = await upgraded;
   wire.cork();
   for (let id = 0; id < 1000; id++) socket.send(JSON.stringify({ id, path: '/groups/main/events' }));
   wire.uncork();
-  const [server] = edge.app.websocketServer.clients;
+  const [server] = served.app.websocketServer.clients;
   let wasPaused = false;
   let most = 0;
   for (let before = 0; before < 1000; ) {
     await nextTurn();
     if (server?.isPaused && !wasPaused) {
       wasPaused = true;
-      for (let beat = 0; beat < 3; beat++) edge.app.feed.beat();
+      for (let beat = 0; beat < 3; beat++) served.app.feed.beat();
       assert.equal(server.readyState, WebSocket.OPEN, 'the node does not expect pongs while it does not read');
     }
-    const now = edge.main.openFollowers;
+    const now = served.subscriptions;
     most = Math.max(most, now - before);
     before = now;
   }
   assert.ok(most < 200, `${most} streams were started in one turn`);
   assert.deepEqual([wasPaused, server?.isPaused], [true, false]);
   socket.terminate();
-  await edge.app.close();
+  await served.app.close();
 });

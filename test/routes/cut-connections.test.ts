@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { until } from '../until.js';
-import { buildStateEdge, type StateGroup } from './state-edge.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 describe('a caller that is gone', () => {
-  let app: Awaited<ReturnType<typeof buildStateEdge>>['app'];
-  let main: StateGroup;
+  let app: ServedNode['app'];
+  let main: ServedNode['main'];
   let url: string;
   beforeEach(async () => {
-    ({ app, main } = await buildStateEdge());
+    ({ app, main } = await serveNode());
     url = `${await app.listen({ port: 0, host: '127.0.0.1' })}/v1/groups/main`;
   });
   afterEach(() => app.close());
@@ -24,9 +24,9 @@ describe('a caller that is gone', () => {
   const cut = async (method: string, path: string, body: object) => {
     const caller = new AbortController();
     const connected = once(app.server, 'connection');
-    const submit = main.submit.bind(main);
-    main.submit = async (...args) => {
-      main.submit = submit;
+    const submit = main.proposals.submit;
+    main.proposals.submit = async (...args) => {
+      main.proposals.submit = submit;
       const committed = await submit(...args);
       const [socket] = await connected;
       caller.abort();

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { after, before, describe, it } from 'node:test';
-import { buildEdge, type Edge } from '../helper.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 describe('the files of the dashboard', () => {
-  let edge: Edge;
+  let served: ServedNode;
   before(async () => {
-    edge = await buildEdge({ dashboard: true, tokens: [{ name: 'r', role: 'read', digest: digest('secret') }] });
+    served = await serveNode({ dashboard: true, tokens: [{ name: 'r', role: 'read', digest: digest('secret') }] });
   });
-  after(() => edge.app.close());
+  after(() => served.app.close());
 
-  const get = (url: string, headers = {}) => edge.app.inject({ url, headers });
+  const get = (url: string, headers = {}) => served.app.inject({ url, headers });
 
   it('are served without a token, with a policy that allows no other server and no inline script', async () => {
     const page = await get('/');
@@ -36,17 +36,17 @@ describe('the files of the dashboard', () => {
 });
 
 describe('the data of the dashboard', () => {
-  let edge: Edge;
+  let served: ServedNode;
   before(async () => {
     const tokens = [
       { name: 'r', role: 'read' as const, digest: digest('look') },
       { name: 'a', role: 'admin' as const, digest: digest('do') },
     ];
-    edge = await buildEdge({ tokens });
+    served = await serveNode({ tokens });
   });
-  after(() => edge.app.close());
+  after(() => served.app.close());
 
-  const get = (url: string, token: string) => edge.app.inject({ url, headers: { authorization: `Bearer ${token}` } });
+  const get = (url: string, token: string) => served.app.inject({ url, headers: { authorization: `Bearer ${token}` } });
 
   it('includes the role of the token and all nodes', async () => {
     const { role, nodes } = (await get('/v1/cluster', 'look')).json();

@@ -4,19 +4,19 @@ import { once } from 'node:events';
 import { type AddressInfo, connect } from 'node:net';
 import { after, before, test } from 'node:test';
 import { readTokens } from '../../src/node/config/parsers.js';
-import { buildEdge, type Edge } from '../helper.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 /** More than the buffers of two sockets hold. */
 const BODY_BYTES = 24 * 1024 * 1024;
 const KV = '/v1/groups/main/kv/k';
 const WRITER = 'Authorization: Bearer writer';
 
-let edge: Edge;
+let served: ServedNode;
 before(async () => {
-  edge = await buildEdge({ tokens: readTokens('r:read:reader,w:write:writer', 1) });
-  await edge.app.listen({ host: '127.0.0.1', port: 0 });
+  served = await serveNode({ tokens: readTokens('r:read:reader,w:write:writer', 1) });
+  await served.app.listen({ host: '127.0.0.1', port: 0 });
 });
-after(() => edge.app.close());
+after(() => served.app.close());
 
 test('a refusal reaches a client whose headers are too long', async () => {
   assert.equal(await answerTo(KV, [`X-Long: ${'a'.repeat(BODY_BYTES)}`]), '431');
@@ -24,13 +24,13 @@ test('a refusal reaches a client whose headers are too long', async () => {
 
 test('a refused request from inside the process leaves no timer or listener', async ({ mock }) => {
   mock.timers.enable({ apis: ['setTimeout'] });
-  const answer = await edge.app.inject({ method: 'PUT', url: KV, payload: Buffer.alloc(1_000_000) });
+  const answer = await served.app.inject({ method: 'PUT', url: KV, payload: Buffer.alloc(1_000_000) });
   assert.equal(answer.statusCode, 401);
   mock.timers.tick(60_000);
 });
 
 async function answerTo(path: string, headers: readonly string[]): Promise<string> {
-  const socket = connect((edge.app.server.address() as AddressInfo).port, '127.0.0.1');
+  const socket = connect((served.app.server.address() as AddressInfo).port, '127.0.0.1');
   socket.pause();
   const lines = [`PUT ${path} HTTP/1.1`, 'Host: localhost', `Content-Length: ${BODY_BYTES}`, ...headers, '', ''];
   socket.write(lines.join('\r\n'));

@@ -1,20 +1,18 @@
 // `?gid=`: positions belong to one history of the group, so a request that names another one is refused.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, it } from 'node:test';
-import { buildStateEdge, type StateEdge, type StateGroup } from './state-edge.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 const G = '/v1/groups/main';
 
 describe('the history of a group', () => {
-  let app: StateEdge['app'];
-  let main: StateGroup;
-  let renew: StateEdge['renew'];
+  let served: ServedNode;
+  let app: ServedNode['app'];
   before(async () => {
-    ({ app, renew } = await buildStateEdge());
+    served = await serveNode({ stopsTime: true });
+    ({ app } = served);
   });
-  beforeEach(() => {
-    main = renew();
-  });
+  beforeEach(() => served.renew());
   after(() => app.close());
 
   const REQUESTS = [
@@ -39,21 +37,26 @@ describe('the history of a group', () => {
       const { code, outcome, gid } = answer.json();
       // An earlier attempt with the key may have reached the former history.
       const expected = method === 'GET' ? 'none' : 'unknown';
-      assert.deepEqual([answer.statusCode, code, outcome, gid], [412, 'precondition-failed', expected, 'gid-1'], path);
-      assert.equal(answer.headers['paxmesh-gid'], 'gid-1');
+      assert.deepEqual(
+        [answer.statusCode, code, outcome, gid],
+        [412, 'precondition-failed', expected, served.main.gid],
+        path,
+      );
+      assert.equal(answer.headers['paxmesh-gid'], served.main.gid);
     }
-    assert.deepEqual([main.received, main.orders], [[], []]);
+    assert.ok(served.isUnchanged);
   });
 
   it('a request that names the present one is served', async () => {
-    const put = await app.inject({ method: 'PUT', url: `${G}/kv?key=a&gid=gid-1`, payload: '1' });
-    assert.deepEqual([put.statusCode, put.headers['paxmesh-gid']], [201, 'gid-1']);
-    assert.equal((await app.inject(`${G}?gid=gid-1`)).statusCode, 200);
+    const put = await app.inject({ method: 'PUT', url: `${G}/kv?key=a&gid=${served.main.gid}`, payload: '1' });
+    assert.deepEqual([put.statusCode, put.headers['paxmesh-gid']], [201, served.main.gid]);
+    assert.equal((await app.inject(`${G}?gid=${served.main.gid}`)).statusCode, 200);
   });
 
-  it('a group that is not created yet takes nothing that was meant for an earlier one', async () => {
-    main.gid = null;
-    const answer = await app.inject({ method: 'PUT', url: `${G}/kv?key=a&gid=gid-1`, payload: '1' });
-    assert.deepEqual([answer.statusCode, answer.json().code, main.received.length], [503, 'catching-up', 0]);
+  it('a group that is not created yet takes nothing that was meant for an earlier one', async (t) => {
+    const url = `${G}/kv?key=a&gid=${served.main.gid}`;
+    t.mock.getter(served.main, 'gid', () => null);
+    const answer = await app.inject({ method: 'PUT', url, payload: '1' });
+    assert.deepEqual([answer.statusCode, answer.json().code, served.submitted.length], [503, 'catching-up', 0]);
   });
 });

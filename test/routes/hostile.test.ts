@@ -2,24 +2,23 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { request as httpRequest } from 'node:http';
-import { type AddressInfo, connect } from 'node:net';
+import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { buildEdge, type Edge, VALUE_BYTES_MAX } from '../helper.js';
+import { type ServedNode, serveNode, VALUE_BYTES_MAX } from './served-node.js';
 
 describe('hostile clients', () => {
-  let edge: Edge;
+  let served: ServedNode;
   let port: number;
   beforeEach(async () => {
-    edge = await buildEdge({ times: { requestMs: 60_000, headersMs: 30_000, checkMs: 50 } });
-    await edge.app.listen({ host: '127.0.0.1', port: 0 });
-    port = (edge.app.server.address() as AddressInfo).port;
+    served = await serveNode({ times: { requestMs: 60_000, headersMs: 30_000, checkMs: 50 } });
+    port = await served.listen();
   });
-  afterEach(() => edge.app.close());
+  afterEach(() => served.app.close());
 
   /** Shortens the limits for tests that must reach them. Other tests must not reach them, even on a slow machine. */
   const hurry = (requestMs = 400, headersMs = 300): void => {
-    edge.app.server.requestTimeout = requestMs;
-    edge.app.server.headersTimeout = headersMs;
+    served.app.server.requestTimeout = requestMs;
+    served.app.server.headersTimeout = headersMs;
   };
 
   const post = (length: number | string, rest: string): string =>
@@ -50,7 +49,7 @@ describe('hostile clients', () => {
       headers: { 'content-type': 'application/json' },
     });
     assert.equal(answer.status, 201);
-    assert.equal(edge.main.received.length, 1);
+    assert.equal(served.submitted.length, 1);
   };
 
   it('a body that stops half-way closes the connection', async () => {
@@ -74,7 +73,7 @@ describe('hostile clients', () => {
   it('the rest of a body that is longer than its Content-Length is read as an invalid request', async () => {
     const said = await converse(post(1, '1{}garbage\r\n\r\n'));
     assert.match(said, /^(HTTP\/1\.1 201 |$)/);
-    assert.ok(edge.main.received.length <= 1);
+    assert.ok(served.submitted.length <= 1);
   });
 
   it('a feed client that announces a large message is closed before it sends it', async () => {
@@ -157,7 +156,7 @@ describe('hostile clients', () => {
     const others = 'a:\r\n'.repeat(2500);
     const more = `Expect: 200-ok\r\n${others}Idempotency-Key: k\r\nConnection: close\r\n`;
     assert.match(await converse(post(1, '1').replace('\r\n', `\r\n${more}`)), /^HTTP\/1\.1 201 /);
-    assert.equal(edge.main.received[0]?.idempotencyKey, 'k');
+    assert.equal(served.submitted[0]?.idempotencyKey, 'k');
   });
 
   it('rejects a body with a transfer encoding other than chunked', async () => {
@@ -187,7 +186,7 @@ describe('hostile clients', () => {
       });
     assert.equal(await offering('GET', '/v1/node'), 200);
     assert.equal(await offering('POST', '/v1/groups/main/proposals', 'hello'), 201);
-    assert.equal(Buffer.from(edge.main.received[0]?.bytes ?? '').toString(), 'hello');
+    assert.equal(Buffer.from(served.submitted[0]?.bytes ?? '').toString(), 'hello');
   });
 
   it('clients may disconnect in the middle of a request', async () => {
@@ -201,9 +200,9 @@ describe('hostile clients', () => {
 
   it('the node closes in time with an unfinished request and a waiting reader', async () => {
     const half = converse(post(100, '{"a"'));
-    const poll = fetch(`http://127.0.0.1:${port}/v1/groups/main/instances?waitMs=60000`);
-    while (edge.main.readersWaiting === 0) await new Promise((resolve) => setImmediate(resolve));
-    await edge.app.close();
+    const poll = fetch(`http://127.0.0.1:${port}/v1/groups/main/instances?from=1000&waitMs=60000`);
+    while (served.longPolls === 0) await new Promise((resolve) => setImmediate(resolve));
+    await served.app.close();
     assert.equal((await poll).status, 503);
     await half;
   });

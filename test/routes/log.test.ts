@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { Writable } from 'node:stream';
 import { it } from 'node:test';
-import { buildApp } from '../../src/node/http/app.js';
-import { FakeNode } from '../helper.js';
+import { serveNode } from './served-node.js';
 
-it('a request is logged with method, path, status and trace id, but without query, headers and body', async () => {
+it('a request is logged with method, path, status and trace id, but without query, headers and body', async (t) => {
   let logged = '';
   const stream = new Writable({
     write(chunk, _encoding, done) {
@@ -13,9 +12,7 @@ it('a request is logged with method, path, status and trace id, but without quer
       done();
     },
   });
-  const node = new FakeNode();
-  const config = { valueBytesMax: 1024, connectionsMax: 100, tokens: [], tls: null, logLevel: 'debug' };
-  const app = await buildApp({ node, config, loggerOptions: { stream } });
+  const { app, main } = await serveNode({ logLevel: 'debug', loggerOptions: { stream } });
   const ask = (url: string) =>
     app.inject({
       method: 'POST',
@@ -30,7 +27,7 @@ it('a request is logged with method, path, status and trace id, but without quer
     });
   assert.equal((await ask('/v1/groups/main/proposals?token=hunter2')).statusCode, 400);
   assert.equal((await ask('/v1/groups/main/proposals')).statusCode, 201);
-  node.main.failure = new Error('disk on fire');
+  t.mock.method(main.proposals, 'submit', () => Promise.reject(new Error('disk on fire')));
   assert.equal((await ask('/v1/groups/main/proposals')).statusCode, 500);
   await app.close();
   const lines = logged

@@ -8,7 +8,7 @@ import { WAITING_SHARE } from '../../src/engine/limits.js';
 import { WorkBudget } from '../../src/engine/loop/work-budget.js';
 import { systemClock } from '../../src/engine/system-clock.js';
 import { joined } from '../../src/http/bodies.js';
-import { buildStateEdge } from './state-edge.js';
+import { serveNode } from './served-node.js';
 
 const budget = new WorkBudget(systemClock);
 
@@ -23,7 +23,8 @@ test('a long answer is sent in pieces, none of which ends within a character', a
 });
 
 test('a read whose client has left before its turn is not carried out', async (t) => {
-  const { app, main } = await buildStateEdge();
+  const served = await serveNode();
+  const { app } = served;
   t.after(() => app.close());
   await app.listen({ host: '127.0.0.1', port: 0 });
   const { port } = app.server.address() as AddressInfo;
@@ -39,15 +40,16 @@ test('a read whose client has left before its turn is not carried out', async (t
     await once(socket, 'close');
   };
   await read(true);
-  assert.equal(main.reads.length, 0);
+  assert.equal(served.reads.length, 0);
   await read(false);
-  assert.equal(main.reads.length, 1);
+  assert.equal(served.reads.length, 1);
 });
 
 test('pages of keys that clients do not receive count against the memory until they disconnect', async (t) => {
-  const { app, main } = await buildStateEdge({ memory: { bytes: 16_000_000 / WAITING_SHARE } });
+  const served = await serveNode({ valueBytesMax: 10_000_000, memory: { bytes: 16_000_000 / WAITING_SHARE } });
+  const { app } = served;
   t.after(() => app.close());
-  main.order('kv', { op: 'put', key: 'k', value: 'x'.repeat(9_600_000) });
+  await served.order('kv', { op: 'put', key: 'k', value: 'x'.repeat(9_600_000) });
   await app.listen({ host: '127.0.0.1', port: 0 });
   const url = `http://127.0.0.1:${(app.server.address() as AddressInfo).port}/v1/groups/main/kv`;
   const leaving = new AbortController();
@@ -61,9 +63,10 @@ test('pages of keys that clients do not receive count against the memory until t
 });
 
 test('a watch sends thousands of keys in several turns', async (t) => {
-  const { app, main } = await buildStateEdge();
+  const served = await serveNode();
+  const { app } = served;
   t.after(() => app.close());
-  for (let n = 0; n < 4000; n++) main.order('kv', { op: 'put', key: `k${n}`, value: n });
+  await Promise.all(Array.from({ length: 4000 }, (_, n) => served.order('kv', { op: 'put', key: `k${n}`, value: n })));
   await app.listen({ host: '127.0.0.1', port: 0 });
   let [inTurn, most] = [0, 0];
   const timer = setInterval(() => {

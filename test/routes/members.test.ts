@@ -1,8 +1,9 @@
 // Requests about members and master, and their errors.
 import assert from 'node:assert/strict';
-import { after, afterEach, before, describe, it } from 'node:test';
+import { after, before, beforeEach, describe, it } from 'node:test';
 import { PaxmeshError } from '../../src/engine/errors.js';
-import { buildEdge, type Edge } from '../helper.js';
+import type { MasterView, MembersView } from '../../src/engine/views.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 const G = '/v1/groups/main';
 const D = { id: 'd', url: 'http://127.0.0.1:7004' };
@@ -10,18 +11,15 @@ const D = { id: 'd', url: 'http://127.0.0.1:7004' };
 type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE' | 'PUT';
 
 describe('requests about members and master', () => {
-  let edge: Edge;
+  let served: ServedNode;
   before(async () => {
-    edge = await buildEdge();
+    served = await serveNode();
   });
-  afterEach(() => {
-    edge.main.failure = null;
-    edge.main.orders.length = 0;
-  });
-  after(() => edge.app.close());
+  beforeEach(() => served.renew());
+  after(() => served.app.close());
 
   const ask = (method: Method, url: string, body?: unknown, headers: Record<string, string> = {}) =>
-    edge.app.inject({
+    served.app.inject({
       method,
       url: `${G}${url}`,
       headers: { ...(body === undefined ? {} : { 'content-type': 'application/json' }), ...headers },
@@ -32,7 +30,7 @@ describe('requests about members and master', () => {
     const answer = await asked;
     assert.deepEqual([answer.statusCode, answer.json().code], [status, code], answer.body);
     assert.match(String(answer.headers['content-type']), /^application\/problem\+json/);
-    assert.deepEqual(edge.main.orders, []);
+    assert.ok(served.isUnchanged);
   };
 
   it('a misspelled field is refused with the right name', async () => {
@@ -41,36 +39,62 @@ describe('requests about members and master', () => {
     assert.equal(JSON.parse(body).detail, 'unknown field rol (did you mean role?); known are id, url, role');
   });
 
-  for (const [method, url, body, status, order] of [
-    ['POST', '/members', D, 201, ['add', D, {}]],
-    ['POST', '/members', { ...D, role: 'observer' }, 201, ['add', { ...D, role: 'observer' }, {}]],
-    ['PATCH', '/members/b', { url: 'http://B.test:80/' }, 200, ['update', 'b', { url: 'http://b.test' }, {}]],
-    ['PATCH', '/members/b', { role: 'observer' }, 200, ['update', 'b', { role: 'observer' }, {}]],
-    ['PATCH', '/members', { voters: 5 }, 200, ['resize', 5, {}]],
-    ['DELETE', '/members/b', undefined, 200, ['remove', 'b', {}]],
-    ['POST', '/members/b/replace', D, 200, ['replace', 'b', D, {}]],
-    ['POST', '/members/b/readmit', undefined, 200, ['readmit', 'b', {}]],
-  ] as const) {
-    it(`${method} ${url} ${JSON.stringify(body)} reaches the group, and is answered like GET members`, async () => {
+  it('each change takes effect, and is answered like GET members', async () => {
+    const change = async (method: Method, url: string, body: unknown, status = 200) => {
       const answer = await ask(method, url, body);
       assert.equal(answer.statusCode, status, answer.body);
-      assert.deepEqual(edge.main.orders, [order]);
       const view = await ask('GET', '/members');
+      const { version, voters, members } = view.json() as MembersView;
       assert.deepEqual(answer.json(), view.json());
-      assert.deepEqual([answer.headers['etag'], view.headers['etag']], ['"0"', '"0"']);
+      assert.deepEqual([answer.headers['etag'], view.headers['etag']], [`"${version}"`, `"${version}"`]);
       assert.equal(answer.headers['paxmesh-instance'], view.headers['paxmesh-instance']);
+      return [voters, ...members.slice(1).map(({ id, url, role }) => `${id} ${url} ${role}`)];
+    };
+    const observer = { ...D, role: 'observer' };
+    assert.deepEqual(await change('POST', '/members', observer, 201), [3, `d ${D.url} observer`]);
+    assert.deepEqual(await change('PATCH', '/members/d', { url: 'http://D.test:80/' }), [
+      3,
+      'd http://d.test observer',
+    ]);
+    assert.deepEqual(await change('PATCH', '/members', { voters: 5 }), [5, 'd http://d.test observer']);
+    assert.deepEqual(await change('DELETE', '/members/d', undefined), [5]);
+  });
+
+  // These only succeed with the help of other nodes.
+  for (const [method, url, body, status, name, args] of [
+    ['POST', '/members', D, 201, 'add', [D]],
+    ['PATCH', '/members/b', { role: 'observer' }, 200, 'update', ['b', { role: 'observer', url: undefined }]],
+    ['POST', '/members/b/replace', D, 200, 'replace', ['b', D]],
+    ['POST', '/members/b/readmit', undefined, 200, 'readmit', ['b']],
+  ] as const) {
+    it(`${method} ${url} reaches the group, and is answered like GET members`, async (t) => {
+      const { members } = served.main;
+      const { mock } = t.mock.method(members, name, async () => members.list());
+      const answer = await ask(method, url, body);
+      assert.deepEqual([answer.statusCode, answer.json()], [status, (await ask('GET', '/members')).json()]);
+      assert.deepEqual(mock.calls[0]?.arguments.slice(0, -1), args);
     });
   }
 
-  it('If-Match, force and timeoutMs are passed on', async () => {
-    await ask('POST', '/members?force=true&timeoutMs=700', D, { 'if-match': '"17"' });
-    await ask('DELETE', '/members/b?force=false', undefined, { 'if-match': '*' });
-    await ask('POST', '/members/b/readmit', undefined, { 'if-match': '"0"' });
-    assert.deepEqual(edge.main.orders, [
-      ['add', D, { force: true, timeoutMs: 700, ifMatch: 17 }],
-      ['remove', 'b', { force: false }],
-      ['readmit', 'b', { ifMatch: 0 }],
-    ]);
+  it('a change only takes effect if If-Match names the present membership', async () => {
+    const { etag = '' } = (await ask('GET', '/members')).headers;
+    const resize = (voters: number, tag: string) => ask('PATCH', '/members', { voters }, { 'if-match': tag });
+    await refused(resize(5, '"17"'), 412, 'precondition-failed');
+    assert.equal((await resize(5, etag)).statusCode, 200);
+    assert.equal((await resize(7, etag)).statusCode, 412);
+    assert.equal((await resize(3, '*')).statusCode, 200);
+  });
+
+  it('force and timeoutMs are passed on', async (t) => {
+    const remove = t.mock.method(served.main.members, 'remove');
+    for (const query of ['force=true&timeoutMs=700', 'force=false']) await ask('DELETE', `/members/b?${query}`);
+    assert.deepEqual(
+      remove.mock.calls.map(({ arguments: [, options] }) => [options?.force, options?.timeoutMs]),
+      [
+        [true, 700],
+        [false, undefined],
+      ],
+    );
   });
 
   for (const tag of ['17', '"17', 'W/"17"', '"1", "2"', '', '**', '"1" ', "'1'"].filter(
@@ -123,13 +147,13 @@ describe('requests about members and master', () => {
     for (const type of ['application/json', 'application/x-www-form-urlencoded']) {
       const headers = { 'content-type': type };
       const answers = [
-        await edge.app.inject({ method: 'DELETE', url: `${G}/members/b`, headers, payload: '' }),
-        await edge.app.inject({ method: 'POST', url: `${G}/members/b/readmit`, headers, payload: '' }),
-        await edge.app.inject({ method: 'DELETE', url: `${G}/master`, headers, payload: '' }),
+        await served.app.inject({ method: 'DELETE', url: `${G}/members/b`, headers, payload: '' }),
+        await served.app.inject({ method: 'POST', url: `${G}/members/b/readmit`, headers, payload: '' }),
+        await served.app.inject({ method: 'DELETE', url: `${G}/master`, headers, payload: '' }),
       ];
       assert.deepEqual(
-        answers.map(({ statusCode }) => statusCode),
-        [200, 200, 200],
+        answers.map((answer) => answer.json().code ?? answer.statusCode),
+        ['member-not-found', 'member-not-found', 200],
       );
     }
   });
@@ -151,55 +175,55 @@ describe('requests about members and master', () => {
     ['no-quorum', 503],
     ['proposal-timeout', 504],
   ] as const) {
-    it(`${code} is answered with ${status}`, async () => {
-      edge.main.failure = new PaxmeshError(code, 'because');
+    it(`${code} is answered with ${status}`, async (t) => {
+      const fail = () => Promise.reject(new PaxmeshError(code, 'because'));
+      t.mock.method(served.main.members, 'add', fail);
+      t.mock.method(served.main.master, 'transfer', fail);
       await refused(ask('POST', '/members', D), status, code);
       await refused(ask('POST', '/master/transfer', { to: 'b' }), status, code);
-      assert.equal((await ask('DELETE', '/members/b')).json().detail, 'because');
+      assert.equal((await ask('POST', '/members', D)).json().detail, 'because');
     });
   }
 
-  it('requests about the master reach the group, and are answered like GET master', async () => {
-    const answers = [
-      await ask('DELETE', '/master'),
-      await ask('POST', '/master/transfer', { to: 'b' }),
-      await ask('PUT', '/master/lease', { leaseMs: 1000 }),
-    ];
-    const view = (await ask('GET', '/master')).json();
-    for (const answer of answers) assert.deepEqual([answer.statusCode, answer.json()], [200, view]);
-    assert.deepEqual(edge.main.orders, [['release'], ['transfer', 'b'], ['lease', 1000]]);
+  it('requests about the master take effect, and are answered with its view', async () => {
+    const view = async (...request: Parameters<typeof ask>) => {
+      const answer = await ask(...request);
+      assert.equal(answer.statusCode, 200, answer.body);
+      assert.deepEqual(Object.keys(answer.json()), Object.keys(served.main.master.view()));
+      return answer.json() as MasterView;
+    };
+    assert.equal((await view('PUT', '/master/lease', { leaseMs: 60_000 })).leaseMs, 60_000);
+    assert.equal((await view('POST', '/master/transfer', { to: 'a' })).node, 'a');
+    assert.equal((await view('DELETE', '/master')).node, null);
   });
 
-  const ORDERS = [
-    ['DELETE', '/master', undefined, ['release']],
-    ['POST', '/master/transfer', { to: 'b' }, ['transfer', 'b']],
-    ['PUT', '/master/lease', { leaseMs: 1000 }, ['lease', 1000]],
-    ['PUT', '/master/preferred', { node: 'b' }, ['prefer', 'b']],
-    ['POST', '/checkpoints', undefined, ['checkpoint']],
-    ['PATCH', '/retention', { keepInstances: 300 }, ['retention', { keepInstances: 300 }]],
-  ] as const;
-  for (const [method, url, body, order] of ORDERS) {
-    // Without a schema for its query the route would ignore all three.
-    it(`${method} ${url} takes a timeoutMs within its bounds`, async () => {
-      assert.ok((await ask(method, `${url}?timeoutMs=700`, body)).statusCode < 300);
-      assert.deepEqual(edge.main.orders.splice(0), [[...order, 700]]);
+  for (const [method, url, body, part, name] of [
+    ['DELETE', '/master', undefined, 'master', 'release'],
+    ['POST', '/master/transfer', { to: 'a' }, 'master', 'transfer'],
+    ['PUT', '/master/lease', { leaseMs: 60_000 }, 'master', 'setLease'],
+    ['PUT', '/master/preferred', { node: 'a' }, 'master', 'prefer'],
+    ['POST', '/checkpoints', undefined, 'checkpoints', 'take'],
+    ['PATCH', '/retention', { keepInstances: 300 }, 'checkpoints', 'setRetention'],
+  ] as const) {
+    // Without a schema for its query, the route would ignore it.
+    it(`${method} ${url} takes a timeoutMs`, async (t) => {
+      const { mock } = t.mock.method(served.main[part] as unknown as Record<string, (...args: object[]) => void>, name);
+      const answer = await ask(method, `${url}?timeoutMs=50000`, body);
+      assert.ok(answer.statusCode < 300, answer.body);
+      assert.deepEqual({ ...mock.calls[0]?.arguments.at(-1) }, { timeoutMs: 50_000 });
     });
   }
 
   it('the preferred master can be set, shown and removed', async () => {
-    for (const node of ['b', null]) {
+    for (const node of ['a', null]) {
       const put = await ask('PUT', '/master/preferred', { node });
       assert.deepEqual([put.statusCode, put.json()], [200, { node }]);
       assert.deepEqual((await ask('GET', '/master/preferred')).json(), { node });
     }
-    assert.deepEqual(edge.main.orders.splice(0), [
-      ['prefer', 'b'],
-      ['prefer', null],
-    ]);
   });
 
   it('an unknown group is answered with 404', async () => {
-    const answer = await edge.app.inject({ method: 'DELETE', url: '/v1/groups/nowhere/members/b' });
+    const answer = await served.app.inject({ method: 'DELETE', url: '/v1/groups/nowhere/members/b' });
     assert.deepEqual([answer.statusCode, answer.json().code], [404, 'group-not-found']);
   });
 });

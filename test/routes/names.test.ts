@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, before, beforeEach, describe, it } from 'node:test';
-import { buildStateEdge, type StateEdge } from './state-edge.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 const G = '/v1/groups/main';
 const NAMES = [
@@ -20,14 +20,13 @@ const NAMES = [
 ];
 
 describe('names in addresses', () => {
-  let app: StateEdge['app'];
-  let renew: StateEdge['renew'];
+  let served: ServedNode;
+  let app: ServedNode['app'];
   before(async () => {
-    ({ app, renew } = await buildStateEdge());
+    served = await serveNode({ stopsTime: true });
+    ({ app } = served);
   });
-  beforeEach(() => {
-    renew();
-  });
+  beforeEach(() => served.renew());
   after(() => app.close());
 
   const call = (method: 'GET' | 'PUT' | 'POST' | 'DELETE', path: string, payload?: object) =>

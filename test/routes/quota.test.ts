@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { buildEdge } from '../helper.js';
+import { serveNode } from './served-node.js';
 
 const token = (name: string) => ({
   name,
@@ -10,7 +10,7 @@ const token = (name: string) => ({
 });
 
 test('a token above its quota is refused until the minute is over, and others are not', async (context) => {
-  const { app } = await buildEdge({ tokens: [token('busy'), token('calm')], quotaPerMinute: 2 });
+  const { app } = await serveNode({ tokens: [token('busy'), token('calm')], quotaPerMinute: 2 });
   const propose = (name: string) =>
     app.inject({
       method: 'POST',
@@ -31,7 +31,7 @@ test('a token above its quota is refused until the minute is over, and others ar
 });
 
 test('the commands of one request count one by one', async () => {
-  const { app } = await buildEdge({ tokens: [token('busy')], quotaPerMinute: 2 });
+  const { app } = await serveNode({ tokens: [token('busy')], quotaPerMinute: 2 });
   const answer = await app.inject({
     method: 'POST',
     url: '/v1/groups/main/commands',

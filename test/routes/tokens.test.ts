@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
-import { buildEdge, type Edge } from '../helper.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 const token = (name: string, role: 'read' | 'write' | 'admin') => ({
   name,
@@ -12,14 +12,14 @@ const token = (name: string, role: 'read' | 'write' | 'admin') => ({
 });
 
 describe('tokens', () => {
-  let edge: Edge;
+  let served: ServedNode;
   before(async () => {
-    edge = await buildEdge({ tokens: [token('r', 'read'), token('w', 'write'), token('a', 'admin')] });
+    served = await serveNode({ tokens: [token('r', 'read'), token('w', 'write'), token('a', 'admin')] });
   });
-  after(() => edge.app.close());
+  after(() => served.app.close());
 
   const ask = (method: 'GET' | 'POST', url: string, authorization?: string) =>
-    edge.app.inject({
+    served.app.inject({
       method,
       url,
       ...(method === 'POST' ? { payload: '1' } : {}),
@@ -45,14 +45,14 @@ describe('tokens', () => {
   it('a feed without a valid token is closed with 4401', async () => {
     const socket = { remoteAddress: '127.0.0.1' };
     for (const headers of [{}, { authorization: 'Bearer nope' }]) {
-      const refused = await edge.app.injectWS('/v1/groups/main/feed', { socket, headers } as object);
+      const refused = await served.app.injectWS('/v1/groups/main/feed', { socket, headers } as object);
       const frames: unknown[] = [];
       refused.on('message', (frame) => frames.push(frame));
       const [code] = await once(refused, 'close');
       assert.deepEqual([code, frames], [4401, []]);
     }
     assert.equal((await ask('GET', '/v1/groups/main/feed')).statusCode, 401);
-    const client = await edge.app.injectWS('/v1/groups/main/feed', {
+    const client = await served.app.injectWS('/v1/groups/main/feed', {
       socket,
       headers: { authorization: 'Bearer r-secret' },
     } as object);
@@ -62,6 +62,6 @@ describe('tokens', () => {
 
   it('a proposal carries the name of its token', async () => {
     await ask('POST', '/v1/groups/main/proposals', 'Bearer w-secret');
-    assert.equal(edge.main.options.at(-1)?.client, 'w');
+    assert.equal(served.options.at(-1)?.client, 'w');
   });
 });

@@ -3,12 +3,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { after, before, describe, it } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { WAITING_SHARE } from '../../src/engine/limits.js';
-import { buildEdge, type Edge } from '../helper.js';
+import { type ServedNode, serveNode } from './served-node.js';
 
 const BYTES_MAX = 16_000_000;
 const BODY_BYTES = 0.6 * BYTES_MAX;
@@ -16,14 +15,13 @@ const CHUNKED = { 'transfer-encoding': 'chunked' };
 const PATH = '/v1/groups/main/proposals';
 
 describe('requests under way', () => {
-  let edge: Edge;
+  let served: ServedNode;
   let port: number;
   before(async () => {
-    edge = await buildEdge({ valueBytesMax: 2 * BYTES_MAX, memory: { bytes: BYTES_MAX / WAITING_SHARE } });
-    await edge.app.listen({ host: '127.0.0.1', port: 0 });
-    port = (edge.app.server.address() as AddressInfo).port;
+    served = await serveNode({ valueBytesMax: 2 * BYTES_MAX, memory: { bytes: BYTES_MAX / WAITING_SHARE } });
+    port = await served.listen();
   });
-  after(() => edge.app.close());
+  after(() => served.app.close());
 
   const send = (method: string, path: string, headers = {}): ClientRequest =>
     request({
@@ -47,7 +45,7 @@ describe('requests under way', () => {
     chunks: CHUNKED,
   })) {
     it(`a body with ${kind} keeps others out until its request is answered`, async () => {
-      const arrives = once(edge.app.server, 'request');
+      const arrives = once(served.app.server, 'request');
       const slow = send('POST', PATH, headers);
       slow.write('x'.repeat(BODY_BYTES - 1));
       const [{ socket }] = (await arrives) as [IncomingMessage];

@@ -2,21 +2,19 @@
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { buildStateEdge, type StateEdge, type StateGroup } from '../../../test/routes/state-edge.js';
+import { type ServedNode, serveNode } from '../../../test/routes/served-node.js';
 import { until } from '../../../test/until.js';
 import { endJob, type TakenJob, takeJob, takenIn } from '../../../test/worker-commands.js';
 import { waitsIn } from '../src/http/queue-waits.js';
 
 describe('jobs over HTTP', () => {
-  let app: StateEdge['app'];
-  let main: StateGroup;
-  let renew: StateEdge['renew'];
+  let served: ServedNode;
+  let app: ServedNode['app'];
   before(async () => {
-    ({ app, renew } = await buildStateEdge());
+    served = await serveNode();
+    ({ app } = served);
   });
-  beforeEach(() => {
-    main = renew();
-  });
+  beforeEach(() => served.renew());
   after(() => app.close());
 
   const G = '/v1/groups/main';
@@ -28,12 +26,9 @@ describe('jobs over HTTP', () => {
       headers: { 'content-type': 'application/json', ...headers },
     });
   const add = (data: unknown, more: object = {}) => post('', { queue: 'w', data, ...more });
-  const order = (command: readonly unknown[]) => {
-    const { outcome } = main.order('job', command);
-    return outcome.applied ? outcome.result : assert.fail(outcome.reason);
-  };
-  const take = () => takenIn(order(takeJob('w')));
-  const fail = () => order(endJob('w', (take() as TakenJob).id, ['failed', 'down']));
+  const order = (command: readonly unknown[]) => served.order('job', command);
+  const take = async () => takenIn(await order(takeJob('w')));
+  const fail = async () => order(endJob('w', ((await take()) as TakenJob).id, ['failed', 'down']));
   /** Returns when an idle worker can get a job, 0 for now, as soon as that is known. */
   const ready = async (waitMs: number) => {
     const question = JSON.stringify(['ready', 'bull:w', null]);
@@ -42,8 +37,8 @@ describe('jobs over HTTP', () => {
 
   it('are added', async () => {
     const added = await add({ order: 17 });
-    assert.deepEqual([added.statusCode, added.json()], [201, { id: '1', instanceId: 0, index: 0 }]);
-    assert.deepEqual([take()?.data, take()], ['{"order":17}', null]);
+    assert.deepEqual([added.statusCode, added.json()], [201, { id: '1', instanceId: served.first, index: 0 }]);
+    assert.deepEqual([(await take())?.data, await take()], ['{"order":17}', null]);
   });
 
   it('with an id that is known are answered with 200', async () => {
@@ -75,8 +70,8 @@ describe('jobs over HTTP', () => {
     const taken: (string | undefined)[] = [];
     const gone = new AbortController();
     const workers = Array.from({ length: 20 }, async () => {
-      const readyAt = await waitsIn(main).ready('bull:w', Number.POSITIVE_INFINITY, 60_000, gone.signal);
-      if (readyAt === 0) taken.push(take()?.data);
+      const readyAt = await waitsIn(served.main).ready('bull:w', Number.POSITIVE_INFINITY, 60_000, gone.signal);
+      if (readyAt === 0) taken.push((await take())?.data);
     });
     for (const data of [1, 2, 3]) await add(data);
     await until('three workers are woken', () => taken.length >= 3);
@@ -92,32 +87,31 @@ describe('jobs over HTTP', () => {
     assert.deepEqual(await Promise.all(workers), [0, 0]);
   });
 
-  it('wake a waiting worker when the rate limit of their queue ends', async () => {
-    order(['setMeta', 'bull:w', Date.now(), { max: 1, duration: 100 }]);
+  it('wake a waiting worker when the rate limit of their queue ends', async (t) => {
+    await order(['setMeta', 'bull:w', Date.now(), { max: 1, duration: 100 }]);
     for (const data of [1, 2]) await add(data);
-    assert.equal(take()?.data, '1');
-    const next = ready(60_000);
-    await pause(10);
-    main.timeMs += 100;
-    assert.equal(await next, 0);
-    assert.equal(take()?.data, '2');
+    assert.equal((await take())?.data, '1');
+    assert.equal(await waitsIn(served.main).ready('bull:w', Number.POSITIVE_INFINITY, 60_000, t.signal), 0);
+    assert.equal((await take())?.data, '2');
   });
 
   it('that have failed are listed with the reason, started again and deleted', async () => {
     await add(1, { attempts: 1 });
-    fail();
+    await fail();
     const list = await app.inject(`${G}/jobs?queue=w&state=failed`);
     const [{ reason, state, attempt, data }] = list.json().items;
     assert.deepEqual([reason, state, attempt, data], ['down', 'failed', 1, 1]);
     assert.deepEqual((await post('/retry', { queue: 'w', all: true })).json(), { count: 1 });
-    fail();
+    await fail();
     assert.equal((await app.inject({ method: 'DELETE', url: `${G}/jobs?queue=w&state=failed` })).statusCode, 204);
     assert.equal((await app.inject(`${G}/jobs?queue=w&id=1`)).statusCode, 404);
   });
 
   it('cannot be deleted while a scheduler continues from them', async () => {
     const rule = { name: 'tick', every: 60_000 };
-    const [id] = order(['addJobScheduler', 'bull:w', Date.now(), 's', 0, '{}', '{}', rule, '{}']) as readonly [string];
+    const [id] = (await order(['addJobScheduler', 'bull:w', Date.now(), 's', 0, '{}', '{}', rule, '{}'])) as readonly [
+      string,
+    ];
     const url = `${G}/jobs?queue=w&id=${id}`;
     const refused = await app.inject({ method: 'DELETE', url });
     assert.match(refused.json().detail, /remove the scheduler instead$/);
@@ -131,15 +125,15 @@ describe('jobs over HTTP', () => {
       ['bull:w', 'p', 'parent', '1', 0, 0, { waitsForChildren: true }],
       ['bull:w', 'c', 'child', '1', 0, 0, child],
     ];
-    order(['addFlow', 'bull:w', null, ['{}'], flow]);
-    fail();
+    await order(['addFlow', 'bull:w', null, ['{}'], flow]);
+    await fail();
     assert.equal((await app.inject({ method: 'DELETE', url: `${G}/jobs?queue=w&state=failed` })).statusCode, 204);
-    assert.equal(take()?.id, 'p');
+    assert.equal((await take())?.id, 'p');
   });
 
   it('are listed page by page, whatever delays BullMQ has given them', async () => {
     for (const delay of [1000.25, 1000.5, Number.MAX_SAFE_INTEGER]) {
-      main.order('job', ['addJobs', 'bull:w', 0, [JSON.stringify({ delay })], [[null, 'j', '1', 0, 0, {}]]]);
+      await served.order('job', ['addJobs', 'bull:w', 0, [JSON.stringify({ delay })], [[null, 'j', '1', 0, 0, {}]]]);
     }
     const listed: string[] = [];
     for (let after = ''; after !== null && listed.length < 5; ) {
@@ -155,7 +149,7 @@ describe('jobs over HTTP', () => {
     await add(1);
     const patch = (paused: boolean) => app.inject({ method: 'PATCH', url: `${G}/queues?queue=w`, payload: { paused } });
     assert.deepEqual((await patch(true)).json(), { queue: 'w', paused: true });
-    assert.equal(take(), null);
+    assert.equal(await take(), null);
     await pause(20);
     const [{ queue, waiting, oldestWaitingMs, paused }] = (await app.inject(`${G}/queues`)).json().items;
     assert.deepEqual([queue, waiting, paused], ['w', 1, true]);
@@ -168,9 +162,9 @@ describe('jobs over HTTP', () => {
       return new Map(lines.map((line) => line.slice(name.length).split(' ') as [string, string]));
     };
     for (const data of [1, 2, 3]) await add(data);
-    const { id } = take() as TakenJob;
-    order(['moveToDelayed', 'bull:w', Date.now(), id, Date.now(), 60_000, { token: 'w' }]);
-    take();
+    const { id } = (await take()) as TakenJob;
+    await order(['moveToDelayed', 'bull:w', Date.now(), id, Date.now(), 60_000, { token: 'w' }]);
+    await take();
     const own = '{group="main",queue="w"';
     const jobs = await metrics('paxmesh_jobs');
     const states = ['waiting', 'delayed', 'active', 'failed'];
