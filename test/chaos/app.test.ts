@@ -1,4 +1,4 @@
-// only in test:all, for a minute
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { IDS, Trial } from './trial.js';

@@ -1,5 +1,5 @@
 // `main` is on a, b and c. Groups on d, e and f keep working without it, so each side has to tell the other what it has decided.
-// only in test:all, for a minute
+// only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';

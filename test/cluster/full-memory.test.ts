@@ -1,5 +1,5 @@
 // Fills the memory of three real nodes, of which one has less than the others.
-// only in test:all, for a minute
+// only in test:all
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { fillMemory, recover, startSmall, stateSizes } from './full-memory.js';

@@ -1,5 +1,5 @@
 // Kills real nodes under load with SIGKILL. No acknowledged value may be lost.
-// only in test:all, for a minute
+// only in test:all
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { Cluster } from './cluster.js';

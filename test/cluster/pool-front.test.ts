@@ -1,5 +1,5 @@
 // What clients and operators get from any process of a pool, with or without a node.
-// only in test:all, for a minute
+// only in test:all
 // needs: redis-server
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';

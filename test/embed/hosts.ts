@@ -1,7 +1,7 @@
 // Creates host apps with an embedded node. They are closed after the test that calls this, even if it fails.
 import { after as afterThisTest } from 'node:test';
 import Fastify, { type FastifyInstance, type FastifyServerOptions } from 'fastify';
-import { type PaxmeshOptions, paxmesh } from 'paxmesh';
+import { type PaxmeshOptions, paxmesh } from '../../src/index.js';
 import { host as simulated } from '../cluster/node-process.js';
 
 export const ALONE: PaxmeshOptions = {

@@ -1,5 +1,5 @@
 // Upgrades real servers under load from the last release to these sources with one more message and one more format, and back.
-// only in test:all, for a minute
+// only in test:all
 // needs: redis-server
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';

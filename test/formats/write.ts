@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { brotliCompressSync, gzipSync } from 'node:zlib';
 import Fastify from 'fastify';
-import { paxmesh } from 'paxmesh';
+import { paxmesh } from '../../src/index.js';
 import { ALONE } from '../embed/hosts.js';
 import { build, KEPT_BUILD, SAMPLES } from './builds.js';
 import { count, fill } from './sample.js';

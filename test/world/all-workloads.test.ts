@@ -1,5 +1,5 @@
 // Runs a seed of each workload.
-// only in test:all, for a minute
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runSeed } from './run-seed.js';

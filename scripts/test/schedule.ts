@@ -1,0 +1,69 @@
+// Decides which test files share a process, and when each process starts, from the times of their last run.
+import { availableParallelism } from 'node:os';
+import type { TestFile } from './files.js';
+import type { Time } from './times.js';
+
+/** Assumed for a file that hasn't run yet. */
+const NEW_SHORT: Time = { seconds: 1, cpuSeconds: 0.5 };
+const NEW_LONG: Time = { seconds: 60, cpuSeconds: 30 };
+/** Each process needs seconds to load the product and to optimize it, but tests often wait, and others can use that time. */
+const PROCESSES_MAX = availableParallelism() + 4;
+
+/** Files that run one after another in one process, with their expected time. */
+export interface Batch extends Time {
+  readonly names: readonly string[];
+}
+
+/** Returns the batches, the longest first, so that no long one is left for the end. */
+export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string, Time>): Batch[] {
+  const timeOf = ({ name, isLong }: TestFile) => times.get(name) ?? (isLong ? NEW_LONG : NEW_SHORT);
+  const sumOf = (group: readonly TestFile[], unit: keyof Time) =>
+    group.reduce((sum, file) => sum + timeOf(file)[unit], 0);
+  const shared = files.filter(({ isAlone, isLong }) => !isAlone && !isLong);
+  const secondsEach = sumOf(shared, 'seconds') / PROCESSES_MAX;
+
+  /** Keeps neighbours together, because they run the same code. */
+  const divide = (group: readonly TestFile[]): TestFile[][] => {
+    const seconds = sumOf(group, 'seconds');
+    const parts = Array.from({ length: Math.max(1, Math.round(seconds / secondsEach) || 0) }, (): TestFile[] => []);
+    let before = 0;
+    for (const file of group) {
+      (parts[Math.floor((parts.length * before) / seconds)] ?? parts.at(-1))?.push(file);
+      before += timeOf(file).seconds;
+    }
+    return parts.filter((part) => part.length > 0);
+  };
+  return [
+    ...files.filter((file) => !shared.includes(file)).map((file) => [file]),
+    // The simulated world replaces timers, and can't do that where a test has replaced them before.
+    ...divide(shared.filter(({ isSimulated }) => isSimulated)),
+    ...divide(shared.filter(({ isSimulated }) => !isSimulated)),
+  ]
+    .map((group) => ({
+      names: group.map(({ name }) => name),
+      seconds: sumOf(group, 'seconds'),
+      cpuSeconds: sumOf(group, 'cpuSeconds'),
+    }))
+    .sort((a, b) => b.seconds - a.seconds);
+}
+
+/**
+ * Starts the batches in their order, each as soon as those that are running are expected to leave processor time unused. More
+ * would gain nothing, and real nodes lose their leases on an overloaded machine.
+ */
+export async function runBatches(
+  batches: readonly Batch[],
+  run: (names: readonly string[]) => Promise<void>,
+): Promise<void> {
+  const running = new Map<Batch, Promise<unknown>>();
+  const busyCores = () =>
+    [...running.keys()].reduce((sum, { seconds, cpuSeconds }) => sum + (seconds > 0 ? cpuSeconds / seconds : 0), 0);
+  for (const batch of batches) {
+    while (running.size >= PROCESSES_MAX || busyCores() >= availableParallelism()) await Promise.race(running.values());
+    running.set(
+      batch,
+      run(batch.names).then(() => running.delete(batch)),
+    );
+  }
+  await Promise.all(running.values());
+}
