@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
+import { objectMembers } from '../base/json-text.js';
 import type { KvItem } from '../features/keys/schemas.js';
 import type { OptionValues } from '../node/config/arguments.js';
-import { objectMembers } from '../state/format/json-text.js';
 import { CLIENT_OPTIONS, type Client, parseCall } from './client.js';
 import { type Actions, type Command, chooseAction, oneLine, print, usageOf, wholeNumber } from './command.js';
 import { contentTypeOf, TEXT } from './content-type.js';

@@ -3,8 +3,8 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply } from 'fastify';
+import { jsonScan, MalformedJson, parseJson } from '../base/json-text.js';
 import { ANSWER_MICROS, type WorkBudget } from '../engine/loop/work-budget.js';
-import { jsonScan, MalformedJson, parseJson } from '../state/format/json-text.js';
 import { LINES_TYPE } from './schemas/batch.js';
 import { invalidRequest, PaxmeshError } from './schemas/problem.js';
 

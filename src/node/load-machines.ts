@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { register } from 'node:module';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { messageOf } from '../state/format/message-of.js';
+import { messageOf } from '../base/message-of.js';
 import type { StateMachine } from '../state/state-machine.js';
 import { ConfigError } from './config/parsers.js';
 import { type MachinesOption, machinesOf } from './machines.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { suggestion } from '../../src/engine/nearest-name.js';
+import { suggestion } from '../../src/base/nearest-name.js';
 
 test('a misspelled name is corrected', () => {
   const names = ['timeoutMs', 'ttlMs', 'limit', 'prefix', 'kv', 'lock', 'log', '--url', '--ttl-ms'];

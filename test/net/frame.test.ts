@@ -3,8 +3,8 @@ import { createSecretKey } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
+import { MalformedBytes } from '../../src/base/bytes.js';
 import { FrameDecoder, FrameEncoder, type FrameEntry } from '../../src/net/codec/frame.js';
-import { MalformedBytes } from '../../src/state/format/bytes.js';
 import { anyEntry, messagesByType, withLaterType } from './messages.js';
 
 const NO_LIMIT = 2 ** 30;

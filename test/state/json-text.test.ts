@@ -9,7 +9,7 @@ import {
   MalformedJson,
   objectMembers,
   wholeObject,
-} from '../../src/state/format/json-text.js';
+} from '../../src/base/json-text.js';
 
 const isJson = (text: string): boolean => {
   try {

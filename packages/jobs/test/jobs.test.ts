@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { FEATURES } from '../../../scripts/all-features.js';
-import { BadCommand } from '../../../src/state/format/checks.js';
+import { BadCommand } from '../../../src/base/checks.js';
 import { TableState } from '../../../src/state/table-state.js';
 import {
   commandOf,

@@ -1,5 +1,5 @@
 // Requests of `paxmesh dev` to its nodes.
-import { messageOf } from '../../state/format/message-of.js';
+import { messageOf } from '../../base/message-of.js';
 
 const ANSWER_MS = 1000;
 

@@ -1,8 +1,9 @@
 // Makes the groups on this node match the list in `main`: opens those that it should carry, and ends and deletes the others.
+
+import { messageOf } from '../../base/message-of.js';
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
 import { GROUPS } from '../../state/format/batch.js';
-import { messageOf } from '../../state/format/message-of.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import {
   type AddedGroup,

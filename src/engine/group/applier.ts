@@ -1,11 +1,12 @@
 // Applies chosen entries to the machines, in order, each command once. A machine can halt the group on this node: the
 // log keeps growing, and the same command is retried with back-off. No entry is skipped.
+
+import { messageOf } from '../../base/message-of.js';
 import { CHECKSUM_START } from '../../core/checksum.js';
 import type { Entry } from '../../core/effects.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';
 import { batchTimeMs } from '../../state/format/batch.js';
-import { messageOf } from '../../state/format/message-of.js';
 import { OldRuleMissing } from '../../state/state-machine.js';
 import { APPLY_AGAIN_MS, APPLY_AGAIN_MS_MAX } from '../limits.js';
 import type { Timer } from '../ports.js';

@@ -1,7 +1,8 @@
 // Finds the packages whose rows a store has, without their code.
+
+import { MalformedBytes } from '../../base/bytes.js';
 import type { GroupId } from '../../core/ids.js';
 import { readValue } from '../../state/format/batch.js';
-import { MalformedBytes } from '../../state/format/bytes.js';
 import { readLines } from '../../state/format/json-lines.js';
 import { readSections, SnapshotDamaged } from '../../state/format/sections.js';
 import { TABLES } from '../../state/table-state.js';

@@ -1,11 +1,11 @@
 // Locks: who holds one, until when, and the fence that proves it.
 
 import type { Static } from 'typebox';
+import { BadCommand, integer, object, orBadCommand } from '../../base/checks.js';
 import { InstanceIdParameter } from '../../http/schemas/parameters.js';
 import { invalidRequest } from '../../http/schemas/problem.js';
 import { KEY_BYTES_MAX, READ, TtlMs } from '../../http/schemas/state.js';
 import { NullableString, Type } from '../../http/schemas/type.js';
-import { BadCommand, integer, object, orBadCommand } from '../../state/format/checks.js';
 import { PLACES_MAX } from './lock-command.js';
 
 const Owner = Type.String({

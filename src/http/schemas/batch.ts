@@ -1,8 +1,8 @@
 // What requests with many commands and those with many reads have in common: lines of JSON, and their limits.
 
+import { BadCommand, UnknownField } from '../../base/checks.js';
+import { isBlank, JSON_DEPTH_MAX, objectScan, type Scan, type Slice } from '../../base/json-text.js';
 import type { WorkBudget } from '../../engine/loop/work-budget.js';
-import { BadCommand, UnknownField } from '../../state/format/checks.js';
-import { isBlank, JSON_DEPTH_MAX, objectScan, type Scan, type Slice } from '../../state/format/json-text.js';
 import { commandBytesMaxFor } from '../../state/value-limit.js';
 import { faultOf, invalidRequest, PaxmeshError } from './problem.js';
 

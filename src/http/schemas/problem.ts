@@ -1,7 +1,8 @@
 // Problem documents (RFC 9457), the body of every answer that is not a success.
+
+import { BadCommand, type Check, orBadCommand, UnknownField } from '../../base/checks.js';
+import { suggestion } from '../../base/nearest-name.js';
 import { ERROR_CODES, type ErrorCode, PaxmeshError } from '../../engine/errors.js';
-import { suggestion } from '../../engine/nearest-name.js';
-import { BadCommand, type Check, orBadCommand, UnknownField } from '../../state/format/checks.js';
 import { Type } from './type.js';
 
 export { BadCommand, ERROR_CODES, type ErrorCode, PaxmeshError };

@@ -1,8 +1,8 @@
 // Checks requests against their schemas with Ajv, Fastify's validator. Unlike Fastify's defaults, nothing is coerced, removed or filled
 // in: those would turn `{"keepDays":null}` into 0, accept the misspelled `keepDay`, and read `0x10` as an integer.
 import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
-import { suggestion } from '../../engine/nearest-name.js';
-import { BadCommand, UnknownField } from '../../state/format/checks.js';
+import { BadCommand, UnknownField } from '../../base/checks.js';
+import { suggestion } from '../../base/nearest-name.js';
 import { parseInteger } from './parameters.js';
 
 interface Property {

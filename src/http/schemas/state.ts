@@ -1,6 +1,6 @@
 // Parameters and headers of all requests that read or write keys and locks.
 import type { TProperties } from 'typebox';
-import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../state/format/checks.js';
+import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../base/checks.js';
 import { GroupParams, InstanceIdParameter, TimeoutMs } from './parameters.js';
 import { Conditions, Idempotency, ProposalQuery } from './proposal.js';
 import { Type } from './type.js';

@@ -6,8 +6,8 @@
 // that messages of unknown types are skipped.
 import { createHmac, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import { ByteReader, ByteWriter, MalformedBytes } from '../../base/bytes.js';
 import type { GroupId } from '../../core/ids.js';
-import { ByteReader, ByteWriter, MalformedBytes } from '../../state/format/bytes.js';
 import { type MeshMessage, NAME_BYTES_MAX, readMessage, writeMessage } from './messages.js';
 
 const COUNT_AT = 8;

@@ -1,6 +1,6 @@
 // Parses the command line of every command. For a misspelled option, it suggests the nearest one.
 import { parseArgs } from 'node:util';
-import { suggestion } from '../../engine/nearest-name.js';
+import { suggestion } from '../../base/nearest-name.js';
 
 export interface Option {
   readonly type: 'string' | 'boolean';

@@ -1,13 +1,14 @@
 // `$membership`: the members of the group, as a replicated machine. The rules are in core/membership-change.ts. The replica
 // calls membershipAfter when it closes an instance, so a change is in force from the next one on all nodes. The machine
 // repeats it when the entry is applied, to answer the proposer.
+
+import { commands, list, object, oneOf, optional, orNull, whole } from '../../base/checks.js';
 import type { InstanceId } from '../../core/ids.js';
 import { invariant } from '../../core/invariant.js';
 import type { Membership } from '../../core/membership.js';
 import { changedMembership, type MembershipChange } from '../../core/membership-change.js';
 import type { Value } from '../../core/value.js';
 import { MEMBERSHIP, readValue, touchesMembership } from '../format/batch.js';
-import { commands, list, object, oneOf, optional, orNull, whole } from '../format/checks.js';
 import type { Applied, ApplyContext } from '../state-machine.js';
 import { readSystemCommand, SystemMachine, shortText } from './system-machine.js';
 

@@ -1,6 +1,6 @@
 // The engine's own machines, and their JSON commands. These come from the group's own nodes, but a faulty or hostile
 // peer can write anything into the log. So each field is checked, and a command that cannot be read changes nothing.
-import { BadCommand, type Check, textOf } from '../format/checks.js';
+import { BadCommand, type Check, textOf } from '../../base/checks.js';
 import { readOneRow, writeLines } from '../format/json-lines.js';
 import type { Applied, ApplyContext, Draft, Rejected, StateMachine } from '../state-machine.js';
 

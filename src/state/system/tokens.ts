@@ -1,7 +1,8 @@
 // `$tokens`: tokens that were created while the cluster runs. Only the ones in group `main` are used. It stores their
 // hashes. The tokens can't be guessed from those, because they are long and random.
+
+import { commands, matching, oneOf, orNull } from '../../base/checks.js';
 import { TOKENS } from '../format/batch.js';
-import { commands, matching, oneOf, orNull } from '../format/checks.js';
 import type { Applied } from '../state-machine.js';
 import { SystemMachine, shortText } from './system-machine.js';
 

@@ -1,8 +1,9 @@
 // Frees disk space while commits continue. A segment is deleted once the log needs none of its records. If a few records keep
 // many segments, such as those of an idle group, they are copied to the current segment.
+
+import { messageOf } from '../../base/message-of.js';
 import type { GroupId, InstanceId } from '../../core/ids.js';
 import type { Space } from '../../engine/log-store.js';
-import { messageOf } from '../../state/format/message-of.js';
 import type { Disk } from './disk.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import type { LogReader } from './log-reader.js';

@@ -1,10 +1,10 @@
 // The contents of the items of a frame.
 
+import { ByteReader, type ByteWriter } from '../../base/bytes.js';
 import type { Ballot } from '../../core/ballot.js';
 import type { RecordWrite } from '../../core/effects.js';
 import type { InstanceId } from '../../core/ids.js';
 import type { InstanceRange, LogBeginning, LogRecord } from '../../engine/log-store.js';
-import { ByteReader, type ByteWriter } from '../../state/format/bytes.js';
 
 export function writeBallot(content: ByteWriter, { round, node }: Ballot): void {
   content.varint(round);

@@ -1,8 +1,8 @@
 // A segment: a file of frames with a number. It begins with a header that says whose it is.
 import { crc32 } from 'node:zlib';
+import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { StoreId } from '../../core/ids.js';
 import { StoreUnusable } from '../../engine/errors.js';
-import { ByteReader, ByteWriter } from '../../state/format/bytes.js';
 import { tooNew } from '../../state/format/protocol.js';
 import type { Positions } from './positions.js';
 

@@ -2,8 +2,8 @@
 // when a newer one was taken, because a large one would never arrive otherwise. The peer sets the pace by asking for blocks. The log after
 // the checkpoint is kept until the peer has installed it.
 import { crc32 } from 'node:zlib';
+import { messageOf } from '../../../base/message-of.js';
 import type { Millis, NodeId } from '../../../core/ids.js';
-import { messageOf } from '../../../state/format/message-of.js';
 import { TRANSFER_MS_MAX, TRANSFER_SILENCE_MS_MAX } from '../../limits.js';
 import type { BlockRequest } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';

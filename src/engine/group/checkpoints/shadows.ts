@@ -1,11 +1,12 @@
 // Shadows are second copies of state machines (StateMachine.shadow), so that checkpoints do not block the machines.
 // When a checkpoint is due, the shadows apply the log up to its instance in small steps, and are written instead of the
 // machines. They are compared with the machines. If one differs, all are dropped and ShadowLost is thrown.
+
+import { messageOf } from '../../../base/message-of.js';
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
 import { outcomeOf } from '../../../state/execution.js';
 import { readValue } from '../../../state/format/batch.js';
-import { messageOf } from '../../../state/format/message-of.js';
 import { readSections } from '../../../state/format/sections.js';
 import { GroupMetadata } from '../../../state/metadata/group-metadata.js';
 import type { ReplayContext } from '../../../state/replay-context.js';
