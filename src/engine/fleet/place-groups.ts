@@ -5,8 +5,8 @@ import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/system/groups.js';
 import type { GroupComponents } from '../group/group-components.js';
-import type { Master } from '../group/master/master.js';
-import type { MasterTask } from '../group/master/master-tasks.js';
+import type { Master } from '../group/master.js';
+import type { MasterTask } from '../group/tasks/master-tasks.js';
 import { FORGOTTEN_AFTER, GONE_MS, MOVES_MAX, STANDS_BY_FOR } from '../limits.js';
 import { Planner, type Presence, type Servers } from './planner.js';
 

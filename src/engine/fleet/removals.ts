@@ -6,7 +6,7 @@ import { jsonDraft } from '../../state/state-machine.js';
 import { type Carried, type UnconfirmedRemoval, unawareOf } from '../../state/system/groups.js';
 import { PaxmeshError } from '../errors.js';
 import type { Group } from '../group/group.js';
-import type { MasterTask } from '../group/master/master-tasks.js';
+import type { MasterTask } from '../group/tasks/master-tasks.js';
 import type { Clock } from '../ports.js';
 import type { Calls } from '../services/calls.js';
 import { poll, sleep } from '../sleep.js';

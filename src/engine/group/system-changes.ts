@@ -6,7 +6,7 @@ import type { Command } from '../../state/format/command.js';
 import { MAIN } from '../../state/system/groups.js';
 import { PROTOCOL_VARIABLE } from '../log-store.js';
 import type { GroupComponents } from './group-components.js';
-import type { MachineTimers } from './master/machine-timers.js';
+import type { MachineTimers } from './tasks/machine-timers.js';
 
 /** What this component uses. */
 type Uses = Pick<

@@ -10,8 +10,8 @@ import type { LogStore } from '../../log-store.js';
 import type { GroupLoop } from '../../loop/group-loop.js';
 import type { ExtendLease, LeaseExtended } from '../../messages.js';
 import type { Clock, PeerHello } from '../../ports.js';
-import type { LeaseKeeper } from '../lease/lease-keeper.js';
 import type { PeerTracker } from '../peers/peer-tracker.js';
+import type { LeaseKeeper } from './lease-keeper.js';
 
 /** What this component uses. */
 interface Uses {

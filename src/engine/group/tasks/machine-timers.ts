@@ -5,7 +5,7 @@ import type { CommandOutcome } from '../../../state/outcome.js';
 import { checkedDraft, type Draft, type MachineState, notPromise } from '../../../state/state-machine.js';
 import { STAND_IN_MS } from '../../limits.js';
 import type { GroupComponents } from '../group-components.js';
-import type { Master } from './master.js';
+import type { Master } from '../master.js';
 
 /** What this component uses. */
 type Uses = Pick<

@@ -1,16 +1,16 @@
 // The master of a group, which is the node that holds the lease. Only the holder may end a lease before its time, so
 // requests to move it are sent to the holder, and are done when this node's log says so.
-import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
-import { memberOf } from '../../../core/membership.js';
-import { MASTER } from '../../../state/format/batch.js';
-import { jsonDraft } from '../../../state/state-machine.js';
-import { PaxmeshError } from '../../errors.js';
-import { HANDOVER_MS_MAX, LAG_MAX } from '../../limits.js';
-import { poll, sleep } from '../../sleep.js';
-import type { MasterView, TimeoutOptions } from '../../views.js';
-import type { GroupComponents } from '../group-components.js';
-import type { GroupHealth } from '../guards/group-health.js';
-import type { Proposals } from '../proposals/proposals.js';
+import type { InstanceId, Millis, NodeId } from '../../core/ids.js';
+import { memberOf } from '../../core/membership.js';
+import { MASTER } from '../../state/format/batch.js';
+import { jsonDraft } from '../../state/state-machine.js';
+import { PaxmeshError } from '../errors.js';
+import { HANDOVER_MS_MAX, LAG_MAX } from '../limits.js';
+import { poll, sleep } from '../sleep.js';
+import type { MasterView, TimeoutOptions } from '../views.js';
+import type { GroupComponents } from './group-components.js';
+import type { GroupHealth } from './guards/group-health.js';
+import type { Proposals } from './proposals/proposals.js';
 
 /** What this component uses. */
 type Uses = Pick<

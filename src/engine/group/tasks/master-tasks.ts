@@ -10,9 +10,9 @@ import { NO_CHANGE } from '../../../state/system/settings.js';
 import { FORGOTTEN_AFTER, GONE_MS } from '../../limits.js';
 import type { Deadlines } from '../../loop/deadlines.js';
 import type { GroupComponents } from '../group-components.js';
+import type { Master } from '../master.js';
 import type { PeerTracker } from '../peers/peer-tracker.js';
 import type { KeptValues } from '../values/kept-values.js';
-import type { Master } from './master.js';
 
 export interface MasterTask {
   readonly everyMs: Millis;
