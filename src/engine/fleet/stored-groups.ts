@@ -2,7 +2,7 @@
 import type { GroupId, InstanceId, NodeId } from '../../core/ids.js';
 import type { Membership } from '../../core/membership.js';
 import { type AddedGroup, MAIN } from '../../state/system/groups.js';
-import { CHECKPOINT_VARIABLE, NO_CHECKPOINT } from '../group/checkpoints/checkpoint.js';
+import { CHECKPOINT_VARIABLE, NO_CHECKPOINT } from '../group/log/checkpoint.js';
 import { DELETED, type LogStore, replacedIn } from '../log-store.js';
 import type { EventLoop } from '../loop/event-loop.js';
 

@@ -11,6 +11,7 @@ import { mustKnow } from '../../state/format/protocol.js';
 import { SnapshotDamaged } from '../../state/format/sections.js';
 import { readFirstRows } from '../../state/snapshot/group-snapshot.js';
 import { MAIN, nameOf } from '../../state/system/groups.js';
+import { differenceIn } from '../group/guards/group-health.js';
 import {
   CHECKPOINT_VARIABLE,
   type Checkpoint,
@@ -18,8 +19,7 @@ import {
   isComplete,
   NO_CHECKPOINT,
   readBlocks,
-} from '../group/checkpoints/checkpoint.js';
-import { differenceIn } from '../group/guards/group-health.js';
+} from '../group/log/checkpoint.js';
 import { checksumOf } from '../group/log/checksum.js';
 import { startingPoint } from '../group/starting-point.js';
 import { recordsOf } from '../group/startup.js';

@@ -8,7 +8,7 @@ import { readSections, SnapshotDamaged } from '../../state/format/sections.js';
 import { TABLES } from '../../state/table-state.js';
 import type { TableChanges } from '../../state/tables/tables.js';
 import { packagesIn } from '../../state/used-packages.js';
-import { type Checkpoint, checkpointOf, readBlocks } from '../group/checkpoints/checkpoint.js';
+import { type Checkpoint, checkpointOf, readBlocks } from '../group/log/checkpoint.js';
 import type { LogStore } from '../log-store.js';
 
 const READ_RECORDS = 1000;

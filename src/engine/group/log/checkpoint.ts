@@ -10,7 +10,7 @@ import { BLOCK_BYTES, type LogStore, type VariableWrite } from '../../log-store.
 import type { CheckpointLabel } from '../../messages.js';
 import type { Clock } from '../../ports.js';
 import type { CheckpointView } from '../../views.js';
-import { formatChecksum } from '../log/checksum.js';
+import { formatChecksum } from './checksum.js';
 
 export interface Checkpoint extends CheckpointLabel {
   readonly name: string;

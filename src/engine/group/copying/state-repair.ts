@@ -5,7 +5,7 @@ import { BLOCK_BYTES } from '../../log-store.js';
 import type { BlockRequest } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
 import { DIFFERENCE_VARIABLE, describeDifference, type GroupHealth } from '../guards/group-health.js';
-import { type Checkpoint, writeBlocks } from './checkpoint.js';
+import { type Checkpoint, writeBlocks } from '../log/checkpoint.js';
 
 /** What this component uses. */
 type Uses = Pick<
