@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { BackupOptions } from '../../src/engine/admin/backup.js';
 import { PaxmeshError } from '../../src/engine/errors.js';
-import type { BackupOptions } from '../../src/engine/fleet/backup.js';
 import { readTokens } from '../../src/node/config/parsers.js';
 import { type ServedNode, serveNode } from './served-node.js';
 

@@ -3,9 +3,9 @@ import { TOKENS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import type { StoredToken, TokensCommand } from '../../state/system/tokens.js';
 import { PaxmeshError } from '../errors.js';
+import type { Removals } from '../fleet/removals.js';
 import type { Group } from '../group/group.js';
 import type { Committed, RepeatableOptions } from '../views.js';
-import type { Removals } from './removals.js';
 
 /** The tokens that were made while the cluster runs. They are part of the state of group `main`. */
 export class Tokens {

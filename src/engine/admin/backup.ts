@@ -11,6 +11,7 @@ import {
 } from '../../state/snapshot/archive.js';
 import { type GroupList, MAIN } from '../../state/system/groups.js';
 import { isErrorCode, PaxmeshError, StoreUnusable, storeUnavailable } from '../errors.js';
+import type { Carriers } from '../fleet/carriers.js';
 import type { Group } from '../group/group.js';
 import { formatChecksum } from '../group/log/checksum.js';
 import { BYTES_PER_MICRO, type WorkBudget } from '../loop/work-budget.js';
@@ -18,7 +19,6 @@ import type { Clock } from '../ports.js';
 import { answer, type Calls, resultIn } from '../services/calls.js';
 import type { Tunnel } from '../services/tunnels.js';
 import { sleep } from '../sleep.js';
-import type { Carriers } from './carriers.js';
 
 const PAGE_BYTES = 512 * 1024;
 

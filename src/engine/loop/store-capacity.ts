@@ -1,14 +1,14 @@
 // One budget for the store that all groups of a node share. Only a checkpoint allows trimming, so the next one of each group must
 // always fit. When space is short, all logs give back what has no kept values. Then commands that add are refused, while deletes,
 // checkpoints, retention changes and restarts still work.
-import type { Millis } from '../../../core/ids.js';
-import type { ReplicatedState } from '../../../state/replicated-state.js';
-import type { Draft } from '../../../state/state-machine.js';
-import { KEEP_BYTES_MIN } from '../../../state/system/settings.js';
-import { PaxmeshError } from '../../errors.js';
-import { RESERVED_BYTES_MAX, RESERVED_SHARE, SHORT_BYTES_MAX, SHORT_SHARE } from '../../limits.js';
-import type { LogStore, Space } from '../../log-store.js';
-import type { Clock, Timer } from '../../ports.js';
+import type { Millis } from '../../core/ids.js';
+import type { ReplicatedState } from '../../state/replicated-state.js';
+import type { Draft } from '../../state/state-machine.js';
+import { KEEP_BYTES_MIN } from '../../state/system/settings.js';
+import { PaxmeshError } from '../errors.js';
+import { RESERVED_BYTES_MAX, RESERVED_SHARE, SHORT_BYTES_MAX, SHORT_SHARE } from '../limits.js';
+import type { LogStore, Space } from '../log-store.js';
+import type { Clock, Timer } from '../ports.js';
 
 const MEGABYTE = 1024 * 1024;
 /** A checkpoint is larger than the commands that created its state. */
