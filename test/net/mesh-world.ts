@@ -4,12 +4,12 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket, WebSocketServer } from 'ws';
-import { CAPABILITIES, Recorder, type TransportWorld } from '../../src/conformance/transport.js';
 import type { TraceNote } from '../../src/engine/ports.js';
 import { FrameDecoder, FrameEncoder, type FrameEntry } from '../../src/net/codec/frame.js';
 import { Handshake, type HandshakeSelf, type Session, stretchSecret } from '../../src/net/handshake.js';
 import { BUFFER_BYTES } from '../../src/net/limits.js';
 import { Mesh, type MeshOptions } from '../../src/net/mesh.js';
+import { CAPABILITIES, Recorder, type TransportWorld } from '../../src/testing/conformance/transport.js';
 import { freePort } from '../free-port.js';
 import { until } from '../until.js';
 

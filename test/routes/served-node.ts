@@ -2,7 +2,6 @@
 import type { AddressInfo } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { FastifyInstance } from 'fastify';
-import { STEP_MS_MAX } from '../../src/embed/moved-clock.js';
 import type { GroupApi } from '../../src/engine/api.js';
 import type { NewCommand, ProposeOptions } from '../../src/engine/group/proposals/proposals.js';
 import type { ReadOptions } from '../../src/engine/group/reads/machine-queries.js';
@@ -12,6 +11,7 @@ import { systemClock } from '../../src/engine/system-clock.js';
 import type { Committed } from '../../src/engine/views.js';
 import { type AppOptions, buildApp } from '../../src/node/http/app.js';
 import { FASTEST_CLOCK, GROUP_LIMITS } from '../../src/state/limits.js';
+import { STEP_MS_MAX } from '../../src/testing/moved-clock.js';
 import { type LoneNodeOptions, loneNode } from '../engine/single-node.js';
 import { until } from '../until.js';
 

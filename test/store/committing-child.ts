@@ -4,8 +4,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { bytesOf } from '../../src/conformance/log-store-world.js';
 import { createStore } from '../../src/store/open-store.js';
+import { bytesOf } from '../../src/testing/conformance/log-store-world.js';
 
 export function acknowledgedBeforeKill(url: string, commits: number): Promise<number> {
   return lastBeforeKill(url, 'commits', commits);

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { one, record } from '../../src/conformance/log-store-world.js';
 import type { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { one, record } from '../../src/testing/conformance/log-store-world.js';
 import { LOSSES, LossyDisk } from '../world/lossy-disk.js';
 import { crash, storeOn } from './crash.js';
 

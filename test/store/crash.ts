@@ -1,8 +1,8 @@
 // Stops a run of commits at one operation of the disk, goes on after a restart, cuts the power somewhere, and checks what is left.
 import { setImmediate } from 'node:timers/promises';
-import { CommitRun, digestOf, mustHold, Workload } from '../../src/conformance/commit-run.js';
 import { Random } from '../../src/core/random.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { CommitRun, digestOf, mustHold, Workload } from '../../src/testing/conformance/commit-run.js';
 import { type Loss, LossyDisk, type Operation } from '../world/lossy-disk.js';
 
 const SEGMENT_BYTES = 64 * 1024;

@@ -1,8 +1,8 @@
 // The part of the contract of a log store that needs a small medium: operations that free space work when it is full.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ballot, bytesOf, type Medium, one, record } from '../../src/conformance/log-store-world.js';
 import { BLOCK_BYTES, type LogStore } from '../../src/engine/log-store.js';
+import { ballot, bytesOf, type Medium, one, record } from '../../src/testing/conformance/log-store-world.js';
 
 /** `medium`: with space for some megabytes. */
 export function fullStoreTest(name: string, medium: () => Promise<Pick<Medium, 'store' | 'destroy'>>): void {

@@ -1,10 +1,10 @@
 // A node writes to its store while another process reads it. Only Redis allows that.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { one, record } from '../../src/conformance/log-store-world.js';
 import type { DiskFile, OpenMode } from '../../src/store/segments/disk.js';
 import { MemoryDisk, MemoryFiles } from '../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { one, record } from '../../src/testing/conformance/log-store-world.js';
 
 /** Something happens after each read. */
 class ReadDisk extends MemoryDisk {

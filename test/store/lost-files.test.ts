@@ -5,10 +5,10 @@ import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, trunca
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { one, record } from '../../src/conformance/log-store-world.js';
 import { StoreUnusable } from '../../src/engine/errors.js';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { one, record } from '../../src/testing/conformance/log-store-world.js';
 import { scratchDirectory } from '../scratch.js';
 import { framesOf } from './segment-files.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { record, textsOf } from '../../src/conformance/log-store-world.js';
 import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { record, textsOf } from '../../src/testing/conformance/log-store-world.js';
 import { scratchDirectory } from '../scratch.js';
 
 const directory = scratchDirectory();

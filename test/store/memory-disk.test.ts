@@ -1,12 +1,12 @@
 // Runs the suites of the port on a disk in memory.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logStoreSuite } from '../../src/conformance/log-store.js';
-import { damagedStoreSuite } from '../../src/conformance/log-store-damage.js';
-import { one, record } from '../../src/conformance/log-store-world.js';
 import { StoreFenced } from '../../src/engine/errors.js';
 import { MemoryDisk, MemoryFiles } from '../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { logStoreSuite } from '../../src/testing/conformance/log-store.js';
+import { damagedStoreSuite } from '../../src/testing/conformance/log-store-damage.js';
+import { one, record } from '../../src/testing/conformance/log-store-world.js';
 import { diskMedium } from './segment-files.js';
 
 for (const suite of [logStoreSuite, damagedStoreSuite]) {

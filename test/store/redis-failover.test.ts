@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { one, record } from '../../src/conformance/log-store-world.js';
 import type { LogStore } from '../../src/engine/log-store.js';
 import { createStore } from '../../src/store/open-store.js';
+import { one, record } from '../../src/testing/conformance/log-store-world.js';
 import { RedisServer } from '../redis-server.js';
 
 const RECORD = 'paxmesh:{main/a}:store';

@@ -6,10 +6,10 @@ import { spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { after, before, describe, test } from 'node:test';
 import { Redis } from 'ioredis';
-import { one, record } from '../../src/conformance/log-store-world.js';
 import { StoreFenced, StoreUnusable } from '../../src/engine/errors.js';
 import type { LogStore } from '../../src/engine/log-store.js';
 import { createStore, type StoreOptions } from '../../src/store/open-store.js';
+import { one, record } from '../../src/testing/conformance/log-store-world.js';
 import { RedisServer } from '../redis-server.js';
 
 const PRODUCTION = { secrets: ['the secret of production'], addresses: ['http://a:1', 'http://b:1'] };

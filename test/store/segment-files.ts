@@ -1,12 +1,12 @@
 // Finds the items of a closed store on its disk, so that tests can damage them.
 import assert from 'node:assert/strict';
-import type { FragileMedium } from '../../src/conformance/log-store-world.js';
 import { type Disk, withFile } from '../../src/store/segments/disk.js';
 import type { Entry } from '../../src/store/segments/frame.js';
 import { type FoundFrame, FrameReader, scan } from '../../src/store/segments/frame-reader.js';
 import { segmentNumbers } from '../../src/store/segments/recovery.js';
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES, seedOf, segmentFile } from '../../src/store/segments/segment.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import type { FragileMedium } from '../../src/testing/conformance/log-store-world.js';
 
 /** A block of the largest size, and a page. */
 export const SLOT_BYTES: number = 260 * 1024;

@@ -1,10 +1,10 @@
 // Draws commits from a seed, and models what a store must contain after them.
 import assert from 'node:assert/strict';
-import { type Ballot, compareBallots, NO_BALLOT } from '../core/ballot.js';
-import type { RecordWrite } from '../core/effects.js';
-import type { GroupId, InstanceId } from '../core/ids.js';
-import { Random } from '../core/random.js';
-import { firstAfter, type GroupWrites, type LogStore, type StoreWrite } from '../engine/log-store.js';
+import { type Ballot, compareBallots, NO_BALLOT } from '../../core/ballot.js';
+import type { RecordWrite } from '../../core/effects.js';
+import type { GroupId, InstanceId } from '../../core/ids.js';
+import { Random } from '../../core/random.js';
+import { firstAfter, type GroupWrites, type LogStore, type StoreWrite } from '../../engine/log-store.js';
 
 interface ModelGroup {
   promised: Ballot;

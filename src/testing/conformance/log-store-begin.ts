@@ -1,6 +1,6 @@
 // The part of the suite for log stores about where a log begins.
 import assert from 'node:assert/strict';
-import type { BeginWrite, ExtendWrite, StoredGroup } from '../engine/log-store.js';
+import type { BeginWrite, ExtendWrite, StoredGroup } from '../../engine/log-store.js';
 import { logOfTen, one, record, records, type StoreWorld, textsOf } from './log-store-world.js';
 import type { RegisterTest } from './register.js';
 

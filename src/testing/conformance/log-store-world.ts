@@ -1,8 +1,8 @@
 // What the tests of log stores need.
-import type { Ballot } from '../core/ballot.js';
-import type { RecordWrite } from '../core/effects.js';
-import type { InstanceId } from '../core/ids.js';
-import type { GroupWrites, LogStore } from '../engine/log-store.js';
+import type { Ballot } from '../../core/ballot.js';
+import type { RecordWrite } from '../../core/effects.js';
+import type { InstanceId } from '../../core/ids.js';
+import type { GroupWrites, LogStore } from '../../engine/log-store.js';
 import type { RegisterTest } from './register.js';
 
 /** A place for data that outlives processes. */

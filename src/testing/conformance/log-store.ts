@@ -1,8 +1,8 @@
 // The contract of a log store as tests. Every store must pass them, ours or an app's.
 import assert from 'node:assert/strict';
-import { NO_BALLOT } from '../core/ballot.js';
-import { StoreFenced } from '../engine/errors.js';
-import type { LogStore } from '../engine/log-store.js';
+import { NO_BALLOT } from '../../core/ballot.js';
+import { StoreFenced } from '../../engine/errors.js';
+import type { LogStore } from '../../engine/log-store.js';
 import { CommitRun, Workload } from './commit-run.js';
 import { beginSuite } from './log-store-begin.js';
 import { blockSuite } from './log-store-blocks.js';

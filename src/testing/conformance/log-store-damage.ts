@@ -1,6 +1,6 @@
 // What a store must find that checks its data itself. A database usually does that for its users.
 import assert from 'node:assert/strict';
-import { BLOCK_BYTES } from '../engine/log-store.js';
+import { BLOCK_BYTES } from '../../engine/log-store.js';
 import {
   ballot,
   blockOf,

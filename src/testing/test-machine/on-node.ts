@@ -1,6 +1,7 @@
 // Runs a machine on a real node with its log in files: with commands that share instances, timers, restarts, checkpoints, and
 // a deploy from the former version. Each start must bring back the state and the results from before.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { configFrom } from '../../embed/options.js';
 import type { GroupApi } from '../../engine/api.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import { createNode } from '../../node/create-node.js';
@@ -11,7 +12,6 @@ import { sumOfState } from '../../state/snapshot/object-state.js';
 import { canSnapshot, type Draft, type StateMachine, versionOf } from '../../state/state-machine.js';
 import { MAIN } from '../../state/system/groups.js';
 import { MovedClock, STEP_MS_MAX } from '../moved-clock.js';
-import { configFrom } from '../options.js';
 import { CLOCK_SHIFT_MS, withClock } from './clock.js';
 import { contrast, isSame, type Outcome, outcomeFrom, type Replica, shown } from './replica.js';
 import { BrokenRule, type Rule } from './rules.js';

@@ -1,8 +1,8 @@
 // The contract of a transport as tests. Every transport must pass them, ours or an app's.
 import assert from 'node:assert/strict';
-import type { GroupId, NodeId } from '../core/ids.js';
-import type { PeerMessage } from '../engine/messages.js';
-import type { PeerAddress, PeerCapabilities, PeerHello, Transport, TransportListener } from '../engine/ports.js';
+import type { GroupId, NodeId } from '../../core/ids.js';
+import type { PeerMessage } from '../../engine/messages.js';
+import type { PeerAddress, PeerCapabilities, PeerHello, Transport, TransportListener } from '../../engine/ports.js';
 import type { RegisterTest } from './register.js';
 
 export interface TransportNode {

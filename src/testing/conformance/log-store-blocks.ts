@@ -1,7 +1,7 @@
 // The part of the suite for log stores about the blocks of checkpoints.
 import assert from 'node:assert/strict';
-import { StoreFenced } from '../engine/errors.js';
-import { BLOCK_BYTES } from '../engine/log-store.js';
+import { StoreFenced } from '../../engine/errors.js';
+import { BLOCK_BYTES } from '../../engine/log-store.js';
 import { blockOf, bytesOf, type StoreWorld } from './log-store-world.js';
 import type { RegisterTest } from './register.js';
 

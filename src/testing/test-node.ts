@@ -3,6 +3,10 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { leases } from '../../packages/client/src/lease.js';
 import { groupOf } from '../../plugins/groups.js';
+import { InProcessClients } from '../embed/in-process.js';
+import { NodeClient } from '../embed/node-client.js';
+import { configFrom } from '../embed/options.js';
+import { joinProcess } from '../embed/process-node.js';
 import type { GroupApi } from '../engine/api.js';
 import { PaxmeshError } from '../engine/errors.js';
 import type { Feature } from '../features/feature.js';
@@ -11,11 +15,7 @@ import { featuresWith } from '../node/features.js';
 import { type MachinesOption, machinesOf } from '../node/machines.js';
 import { waitMsFor } from '../state/limits.js';
 import { MAIN } from '../state/system/groups.js';
-import { InProcessClients } from './in-process.js';
 import { MovedClock, STEP_MS_MAX } from './moved-clock.js';
-import { NodeClient } from './node-client.js';
-import { configFrom } from './options.js';
-import { joinProcess } from './process-node.js';
 
 /** The longest lease that a node accepts. Renewing a shorter one would take most of the time of `advance`. */
 const LEASE_MS = 3_600_000;
