@@ -16,11 +16,10 @@ import { finishedState } from './arguments.js';
 import { byPosition, id, key, number, queueKey } from './checks.js';
 import { Ending, NO_RATE_LIMIT, type Part, Refusal } from './codes.js';
 import { isLocked, type Log, type State } from './job.js';
-import { Taken, WrittenJob } from './job-json.js';
+import { WrittenJob } from './job-json.js';
 import type { Moment } from './moves.js';
 import type { Job, Queue } from './queue.js';
 import { KINDS, type Queues } from './queues.js';
-import { heldWith, NO_JOB } from './working.js';
 
 type Asked = Pick<Moment, 'queues' | 'timeMs'>;
 type Answer = (queue: Queue, at: Asked) => unknown;
@@ -63,9 +62,6 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
     const dueAt = queue.isPaused ? undefined : queue.lines.delayed.first?.score;
     return dueAt !== undefined && dueAt < before ? dueAt : null;
   }),
-
-  /** Returns the job that was taken with this token, as the answer to a worker. */
-  taken: question({ token: text }, ({ token }, queue) => new Taken({ ...NO_JOB, job: heldWith(queue, token) ?? null })),
 
   /** Returns whether an active job's worker has failed to renew its lock. */
   hasStalled: question({}, (_, { locks: { first } }, { timeMs }) => first !== undefined && !isLocked(first, timeMs)),
