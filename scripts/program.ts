@@ -37,3 +37,9 @@ export function fail(message: string): never {
 export function works(command: string): boolean {
   return spawnSync(command, ['--version'], { stdio: 'ignore' }).status === 0;
 }
+
+/** Returns the short hash of the checkout's commit, or "unknown". */
+export function commit(): string {
+  const { status, stdout } = spawnSync('git', ['rev-parse', '--short', 'HEAD'], { encoding: 'utf8' });
+  return status === 0 ? stdout.trim() : 'unknown';
+}

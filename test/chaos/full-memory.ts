@@ -19,7 +19,7 @@ const options = parseOptions(USAGE, {
 const megabytes = parseCount('megabytes', options.megabytes);
 const cluster = await startSmall([megabytes, megabytes, parseCount('smallest', options.smallest)]);
 try {
-  const { calls } = await fillMemory(cluster, parseCount('minutes', options.minutes) * 60_000);
+  const { calls } = await fillMemory(cluster, Number(options.minutes) * 60_000);
   print(JSON.stringify({ calls, state: await stateSizes(cluster) }));
   await recover(cluster);
   print(JSON.stringify({ state: await stateSizes(cluster) }));

@@ -1,6 +1,5 @@
 // npm run sim
-import { execFileSync } from 'node:child_process';
-import { fail, parseCount, parseOptions, print } from '../../scripts/program.js';
+import { commit, fail, parseCount, parseOptions, print } from '../../scripts/program.js';
 import { isProfile, PROFILES, type Profile, profileOf } from './profiles.js';
 import { runSeed } from './run-seed.js';
 import { INVARIANTS } from './violation.js';
@@ -117,12 +116,4 @@ function inWords(counts: Counts): string {
   return Object.entries(counts)
     .map(([name, number]) => `${number} ${name}`)
     .join(', ');
-}
-
-function commit(): string {
-  try {
-    return execFileSync('git', ['rev-parse', '--short', 'HEAD'], { encoding: 'utf8' }).trim();
-  } catch {
-    return 'unknown';
-  }
 }

@@ -1,0 +1,109 @@
+// The checks of `npm run soak`, in the order in which they run.
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+
+export interface Check {
+  readonly name: string;
+  /** A script of package.json. */
+  readonly script: string;
+  readonly args: readonly string[];
+  /** How long it should take on two quiet cores. */
+  readonly minutes: number;
+  /** Set if the check must fail, and print this. */
+  readonly failsWith?: string;
+  /** Gets a program that the check needs, and returns the environment that names it. Throws if it can't. */
+  readonly prepare?: (directory: string) => NodeJS.ProcessEnv;
+}
+
+export interface Settings {
+  readonly minutes: number;
+  readonly seed: number;
+  readonly usesPorcupine: boolean;
+}
+
+/** The time that a chaos program needs to start, to end its last round and to compare the results. */
+const OVERHEAD_MINUTES = 0.5;
+const SEARCH_MINUTES_MIN = 0.25;
+const SIM_SEEDS_PER_MINUTE = 120;
+const WORLD_SEEDS_PER_MINUTE = 8;
+const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenced', 'cluster/pool.'];
+
+/** Some checks take as long as they take. The searches share the rest of the time equally, but each always runs. */
+export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly Check[] {
+  const checker = usesPorcupine ? [] : ['--without-porcupine'];
+  const fixed: Check[] = [
+    { name: 'mutants of the simulator', script: 'mutants', args: [], minutes: 5 },
+    { name: 'mutants of the world', script: 'world-mutants', args: [], minutes: 4 },
+    { name: 'explorer', script: 'explore', args: [], minutes: 2.5 },
+    { name: 'explorer, with mistakes', script: 'explore', args: ['--mistakes'], minutes: 0.5 },
+    redisTests('Redis 8', (directory) => fromCondaForge('redis-server', 8, directory)),
+    // conda-forge has no Valkey 8.
+    redisTests('Valkey 8', () => withVersion('valkey-server', 8)),
+    redisTests('Valkey 9', (directory) => fromCondaForge('valkey-server', 9, directory)),
+    { name: 'tests on a busy machine', script: 'test:busy', args: ['--runs', '1'], minutes: 3 },
+    { name: 'release in Node.js 20, 22, 24', script: 'release:rehearse', args: ['--nodejs', '20,22,24'], minutes: 4 },
+  ];
+  if (usesPorcupine) {
+    const args = ['--plant-mistake', '--seed', String(seed), '--minutes', '5'];
+    fixed.push({ name: 'Porcupine, with a mistake', script: 'chaos', args, minutes: 1, failsWith: 'finds no order' });
+  }
+
+  const seeded = ['--seed', String(seed)];
+  const chaos = (name: string, script: string, args: readonly string[]) => (minutes: number) => ({
+    name,
+    script,
+    args: [...args, '--minutes', String(minutes)],
+    minutes: minutes + OVERHEAD_MINUTES,
+  });
+  const simulation = (name: string, script: string, seedsPerMinute: number) => (minutes: number) => ({
+    name,
+    script,
+    args: [...seeded, '--count', String(Math.ceil((minutes + OVERHEAD_MINUTES) * seedsPerMinute))],
+    minutes: minutes + OVERHEAD_MINUTES,
+  });
+  const searches = [
+    simulation('simulator', 'sim', SIM_SEEDS_PER_MINUTE),
+    simulation('world', 'world', WORLD_SEEDS_PER_MINUTE),
+    chaos('app', 'chaos', [...seeded, ...checker]),
+    chaos('app on Redis', 'chaos', [...seeded, ...checker, '--store', 'redis']),
+    chaos('app on three machines', 'chaos', [...seeded, ...checker, '--namespaces']),
+    chaos('kept values', 'chaos:values', seeded),
+    chaos('kept values on Redis', 'chaos:values', [...seeded, '--store', 'redis']),
+    chaos('pool', 'chaos:pool', [...seeded, '--namespaces']),
+    chaos('deploys of a pool', 'chaos:pool', [...seeded, '--namespaces', '--only-deploys']),
+    chaos('many servers', 'chaos:servers', [...seeded, '--think-ms', '4000']),
+    chaos('full disks', 'chaos:full', seeded),
+    chaos('full Redis', 'chaos:full', [...seeded, '--store', 'redis']),
+    chaos('full memory', 'chaos:memory', []),
+  ];
+  const left = fixed.reduce((rest, check) => rest - check.minutes, minutes);
+  const share = Math.max(SEARCH_MINUTES_MIN, Math.floor((4 * left) / searches.length) / 4 - OVERHEAD_MINUTES);
+  return [...searches.map((search) => search(share)), ...fixed];
+}
+
+/** `server` returns the path of the program. .ci/run covers Redis 7. */
+function redisTests(name: string, server: (directory: string) => string): Check {
+  const prepare = (directory: string) => ({ REDIS_SERVER: server(directory) });
+  return { name, script: 'test:all', args: REDIS_TESTS, minutes: 2.5, prepare };
+}
+
+function fromCondaForge(program: string, version: number, directory: string): string {
+  const prefix = join(directory, 'conda');
+  execFileSync('micromamba', [
+    'create',
+    '--quiet',
+    '--yes',
+    '-p',
+    prefix,
+    '-c',
+    'conda-forge',
+    `${program}=${version}`,
+  ]);
+  return withVersion(join(prefix, 'bin', program), version);
+}
+
+function withVersion(program: string, version: number): string {
+  const found = execFileSync(program, ['--version'], { encoding: 'utf8' });
+  if (!found.includes(` v=${version}.`)) throw new Error(`${program} must have version ${version}: ${found.trim()}`);
+  return program;
+}
