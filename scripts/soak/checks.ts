@@ -25,8 +25,8 @@ export interface Settings {
 const OVERHEAD_MINUTES = 0.5;
 const SEARCH_MINUTES_MIN = 0.25;
 const SIM_SEEDS_PER_MINUTE = 120;
-const WORLD_SEEDS_PER_MINUTE = 8;
-const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenced', 'cluster/pool.'];
+const WORLD_SEEDS_PER_MINUTE = 10;
+const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenced', 'cluster/pool'];
 
 /** Some checks take as long as they take. The searches share the rest of the time equally, but each always runs. */
 export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly Check[] {

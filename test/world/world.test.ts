@@ -1,4 +1,4 @@
-// One seed of the world. test/world/all-workloads.test.ts has one of each workload, and `npm run world` runs any.
+// One seed of the world. `npm run world` runs any others.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runSeed } from './run-seed.js';

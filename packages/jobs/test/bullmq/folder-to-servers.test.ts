@@ -5,7 +5,6 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 import { withBackend } from 'bullmq';
 import { watched } from '../../../../test/children.js';
 import { CLI, cleanEnvironment, eventually, pause } from '../../../../test/cluster/node-process.js';
@@ -39,10 +38,7 @@ async function run(command: string, server: number): Promise<void> {
 }
 
 test('the folder of an app becomes the first of three servers, and the others wait for it', async () => {
-  const page = await readFile(
-    fileURLToPath(new URL('packages/jobs/docs/jobs.md', import.meta.resolve('#package.json'))),
-    'utf8',
-  );
+  const page = await readFile(new URL('../../../../../packages/jobs/docs/jobs.md', import.meta.url), 'utf8');
   const [serve = '', ...others] = page.match(/^paxmesh serve .*$/gm) ?? [];
   assert.equal(others.length, 2);
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { withBackend } from 'bullmq';
 import { watched } from '../../../../test/children.js';
@@ -17,30 +17,16 @@ const directory = scratchDirectory();
 
 /** Runs a program that begins as every app does, in a process of its own, and returns what it has printed. */
 async function run(program: string): Promise<string> {
-  // Inside the build, so that the program can import the packages by their names.
-  const file = join(import.meta.dirname, `program-${Math.random()}.js`);
-  await writeFile(
-    file,
-    `
+  const code = `
 import { createPaxmeshBackend } from '@paxmesh/jobs';
 import { withBackend } from 'bullmq';
 const { Queue, Worker } = withBackend(createPaxmeshBackend);
-const connection = { folder: process.argv[2] };
-${program}`,
-  );
-  try {
-    const child = watched(
-      spawn(process.execPath, [file, join(directory, 'killed')], { stdio: ['ignore', 'pipe', 'inherit'] }),
-    );
-    let output = '';
-    child.stdout.setEncoding('utf8').on('data', (text) => {
-      output += text;
-    });
-    await once(child, 'close');
-    return output;
-  } finally {
-    await rm(file);
-  }
+const connection = { folder: process.argv[1] };
+${program}`;
+  const args = ['--input-type=module', '--eval', code, join(directory, 'killed')];
+  const child = watched(spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] }));
+  const [output] = await Promise.all([text(child.stdout), once(child, 'close')]);
+  return output;
 }
 
 test('a job that was added before kill -9 is done by the next process', async () => {
