@@ -12,6 +12,7 @@ const PROCESSES_MAX = availableParallelism() + 4;
 /** Files that run one after another in one process, with their expected time. */
 export interface Batch extends Time {
   readonly names: readonly string[];
+  readonly isLong: boolean;
 }
 
 /** Returns the batches, the longest first, so that no long one is left for the end. */
@@ -41,6 +42,7 @@ export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string,
   ]
     .map((group) => ({
       names: group.map(({ name }) => name),
+      isLong: group.some(({ isLong }) => isLong),
       seconds: sumOf(group, 'seconds'),
       cpuSeconds: sumOf(group, 'cpuSeconds'),
     }))
@@ -48,8 +50,8 @@ export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string,
 }
 
 /**
- * Starts the batches in their order, each as soon as those that are running are expected to leave processor time unused. More
- * would gain nothing, and real nodes lose their leases on an overloaded machine.
+ * Starts the batches in their order. The shared ones are meant to run side by side, but a long one waits until the others are
+ * expected to leave processor time unused, because real nodes lose their leases on an overloaded machine.
  */
 export async function runBatches(
   batches: readonly Batch[],
@@ -58,8 +60,9 @@ export async function runBatches(
   const running = new Map<Batch, Promise<unknown>>();
   const busyCores = () =>
     [...running.keys()].reduce((sum, { seconds, cpuSeconds }) => sum + (seconds > 0 ? cpuSeconds / seconds : 0), 0);
+  const isFull = () => running.size >= PROCESSES_MAX || busyCores() >= availableParallelism();
   for (const batch of batches) {
-    while (running.size >= PROCESSES_MAX || busyCores() >= availableParallelism()) await Promise.race(running.values());
+    while (batch.isLong && isFull()) await Promise.race(running.values());
     running.set(
       batch,
       run(batch.names).then(() => running.delete(batch)),

@@ -1,4 +1,5 @@
 // What client commands send, against a server that only records it.
+// only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http';

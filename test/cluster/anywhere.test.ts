@@ -1,4 +1,5 @@
 // A group on three of five servers, as clients of the other two see it.
+// only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { request } from 'node:http';

@@ -1,3 +1,4 @@
+// only in test:all
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';

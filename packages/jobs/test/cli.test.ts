@@ -1,4 +1,5 @@
 // `paxmesh jobs`
+// only in test:all
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,5 @@
 // An idle worker takes a job in the commit in which its own process adds it.
+// only in test:all
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { Paxmesh } from '@paxmesh/client';

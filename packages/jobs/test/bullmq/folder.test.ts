@@ -1,4 +1,5 @@
 // A process that keeps its queues in a folder, without any server.
+// only in test:all
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
