@@ -1,5 +1,4 @@
 // Makes the groups on this node match the list in `main`: opens those that it should carry, and ends and deletes the others.
-
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';

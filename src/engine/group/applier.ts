@@ -1,6 +1,5 @@
 // Applies chosen entries to the machines, in order, each command once. A machine can halt the group on this node: the
 // log keeps growing, and the same command is retried with back-off. No entry is skipped.
-
 import { messageOf } from '../../base/message-of.js';
 import { CHECKSUM_START } from '../../core/checksum.js';
 import type { Entry } from '../../core/effects.js';

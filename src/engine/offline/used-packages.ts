@@ -1,5 +1,4 @@
 // Finds the packages whose rows a store has, without their code.
-
 import { MalformedBytes } from '../../base/bytes.js';
 import type { GroupId } from '../../core/ids.js';
 import { readValue } from '../../state/format/batch.js';

@@ -1,5 +1,4 @@
 // Problem documents (RFC 9457), the body of every answer that is not a success.
-
 import { BadCommand, type Check, orBadCommand, UnknownField } from '../../base/checks.js';
 import { suggestion } from '../../base/nearest-name.js';
 import { ERROR_CODES, type ErrorCode, PaxmeshError } from '../../engine/errors.js';

@@ -1,7 +1,6 @@
 // `$membership`: the members of the group, as a replicated machine. The rules are in core/membership-change.ts. The replica
 // calls membershipAfter when it closes an instance, so a change is in force from the next one on all nodes. The machine
 // repeats it when the entry is applied, to answer the proposer.
-
 import { commands, list, object, oneOf, optional, orNull, whole } from '../../base/checks.js';
 import type { InstanceId } from '../../core/ids.js';
 import { invariant } from '../../core/invariant.js';

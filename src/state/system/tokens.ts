@@ -1,6 +1,5 @@
 // `$tokens`: tokens that were created while the cluster runs. Only the ones in group `main` are used. It stores their
 // hashes. The tokens can't be guessed from those, because they are long and random.
-
 import { commands, matching, oneOf, orNull } from '../../base/checks.js';
 import { TOKENS } from '../format/batch.js';
 import type { Applied } from '../state-machine.js';

@@ -1,6 +1,5 @@
 // Frees disk space while commits continue. A segment is deleted once the log needs none of its records. If a few records keep
 // many segments, such as those of an idle group, they are copied to the current segment.
-
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, InstanceId } from '../../core/ids.js';
 import type { Space } from '../../engine/log-store.js';

@@ -1,7 +1,6 @@
 // Shadows are second copies of state machines (StateMachine.shadow), so that checkpoints do not block the machines.
 // When a checkpoint is due, the shadows apply the log up to its instance in small steps, and are written instead of the
 // machines. They are compared with the machines. If one differs, all are dropped and ShadowLost is thrown.
-
 import { messageOf } from '../../../base/message-of.js';
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
