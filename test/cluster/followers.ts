@@ -11,6 +11,7 @@ export interface Commit {
 interface FeedFrame extends Partial<Commit> {
   readonly type: string;
   readonly from?: number;
+  readonly more?: true;
 }
 
 export interface FollowerOptions {
@@ -33,6 +34,8 @@ export abstract class FeedFollower {
   protected readonly options: FollowerOptions;
   protected isOpen = true;
   readonly #ended: Promise<void>;
+  /** The frames so far of a large commit, which comes in several. */
+  #partial: Commit | null = null;
 
   constructor(options: FollowerOptions) {
     this.options = options;
@@ -63,9 +66,15 @@ export abstract class FeedFollower {
       if (this.start === null) this.start = from;
       else if (from !== this.position) throw new Error(`${this.name} asked for ${this.position} and got ${from}`);
       this.position = from;
+      this.#partial = null;
     } else if (frame.type === 'commit') {
       const { instanceId = Number.NaN, values = [] } = frame;
-      this.commits.push({ instanceId, values });
+      const before = this.#partial ?? { instanceId, values: [] };
+      if (before.instanceId !== instanceId) throw new Error(`${this.name} got only a part of ${before.instanceId}`);
+      const commit = { instanceId, values: [...before.values, ...values] };
+      this.#partial = frame.more ? commit : null;
+      if (frame.more) return;
+      this.commits.push(commit);
       this.position = instanceId + 1;
     } else if (frame.type === 'bookmark') {
       this.position = Math.max(this.position, (frame.instanceId ?? Number.NaN) + 1);
