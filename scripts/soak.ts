@@ -60,7 +60,7 @@ const directory = mkdtempSync(join(tmpdir(), 'paxmesh-soak-'));
 // Some checks start processes as another user.
 chmodSync(directory, 0o755);
 const expected = Math.round(checks.reduce((sum, { minutes }) => sum + minutes, 0));
-print(`${checks.length} checks in about ${expected} minutes; their output is in ${directory}`);
+print(`this takes about ${expected} min, and the output of each check is in ${directory}`);
 const rows: Row[] = [];
 for (const check of checks) rows.push(await run(check));
 

@@ -24,7 +24,7 @@ export interface Settings {
 /** The time that a chaos program needs to start, to end its last round and to compare the results. */
 const OVERHEAD_MINUTES = 0.5;
 const SEARCH_MINUTES_MIN = 0.25;
-const SIM_SEEDS_PER_MINUTE = 120;
+const SIM_SEEDS_PER_MINUTE = 220;
 const WORLD_SEEDS_PER_MINUTE = 10;
 const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenced', 'cluster/pool'];
 
