@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Paxmesh } from '../../packages/client/src/index.js';
 import { accepted } from '../cluster/admin-requests.js';
 import { Cluster } from '../cluster/cluster.js';
 import { type FeedFollower, SocketFollower, StreamFollower } from '../cluster/followers.js';
@@ -67,6 +68,8 @@ export class Trial {
   readonly #followers: readonly FeedFollower[];
   readonly #killed = new Set<NodeProcess>();
   readonly #options: TrialOptions;
+  /** A full disk may take the instances before the first value, which only founded the group, but none from this one on. */
+  #firstValue = 0;
   /** Number of calls that the app has recorded. */
   operations = 0;
 
@@ -101,8 +104,9 @@ export class Trial {
     try {
       cluster.startAll();
       await cluster.untilReady();
-      // The retention covers the whole history, so not even a full disk may take any of it. kept-values.ts has a short one.
+      // The retention covers the whole history. kept-values.ts has a short one.
       await accepted(200, cluster.node('a'), 'PATCH', '/retention', { keepBytes: Number.MAX_SAFE_INTEGER });
+      trial.#firstValue = (await new Paxmesh({ urls: cluster.urls }).propose('the first value')).instanceId;
       return trial;
     } catch (error) {
       await trial.close(false);
@@ -149,7 +153,7 @@ export class Trial {
     const gapMs = this.#longestGap(startedAt, performance.now());
     await keyed.finish();
     await Promise.all([unkeyed, ...this.#numbers].map((load) => load.stop()));
-    await verify(this.cluster, this.#loads, this.#followers);
+    await verify(this.cluster, this.#loads, this.#followers, this.#firstValue);
     for (const number of this.#numbers) await number.verify();
     await this.#tellApps('rest');
     await this.#verifyApps();
