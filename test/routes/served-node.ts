@@ -22,7 +22,7 @@ const LEASE_MS = 3_600_000;
 export interface ServeOptions
   extends Partial<AppOptions['config']>,
     Pick<AppOptions, 'times' | 'loggerOptions'>,
-    Pick<LoneNodeOptions, 'memory' | 'groups' | 'store'> {
+    Pick<LoneNodeOptions, 'memory' | 'groups'> {
   /** Time only passes when the test calls `pass`. */
   readonly stopsTime?: boolean;
 }
@@ -64,7 +64,7 @@ export class ServedNode {
   }
 
   async start(): Promise<void> {
-    const { times, loggerOptions = false, memory, groups, store, stopsTime, ...settings } = this.#options;
+    const { times, loggerOptions = false, memory, groups, stopsTime, ...settings } = this.#options;
     await this.#startNode();
     const config = { valueBytesMax: VALUE_BYTES_MAX, connectionsMax: 1000, tokens: [], tls: null, logLevel: 'silent' };
     // Follows `renew`.
@@ -138,10 +138,9 @@ export class ServedNode {
   }
 
   async #startNode(): Promise<void> {
-    const { memory = {}, groups = ['main'], store, stopsTime, valueBytesMax = VALUE_BYTES_MAX } = this.#options;
+    const { memory = {}, groups = ['main'], stopsTime, valueBytesMax = VALUE_BYTES_MAX } = this.#options;
     const clock = stopsTime === true ? this.#clock : systemClock;
-    const options = { memory, groups, clock, valueBytesMax, leaseMs: LEASE_MS, ...(store && { store }) };
-    ({ node: this.node } = await loneNode(options));
+    ({ node: this.node } = await loneNode({ memory, groups, clock, valueBytesMax, leaseMs: LEASE_MS }));
     await until('the node is master and ready', () => {
       this.#clock.advance(10 * FASTEST_CLOCK);
       return (
