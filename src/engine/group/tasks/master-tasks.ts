@@ -12,7 +12,7 @@ import type { Deadlines } from '../../loop/deadlines.js';
 import type { GroupComponents } from '../group-components.js';
 import type { Master } from '../master.js';
 import type { PeerTracker } from '../peers/peer-tracker.js';
-import type { KeptValues } from '../values/kept-values.js';
+import type { Copies } from '../values/copies.js';
 
 export interface MasterTask {
   readonly everyMs: Millis;
@@ -122,7 +122,7 @@ export function reconcileMembers(
     'clock' | 'logCache' | 'placement' | 'propose' | 'replicated' | 'reports' | 'self' | 'settings' | 'tracker'
   >,
   master: Master,
-  values: KeptValues,
+  copies: Copies,
 ): MasterTask {
   const { tracker, logCache, self, clock, settings, placement } = group;
   const { goneMs = GONE_MS } = settings;
@@ -174,7 +174,7 @@ export function reconcileMembers(
     placement?.isInCluster(id) === false && (placement.isPlaced() ? see(id).isForgotten : !tracker.isLive(id));
   /** A member gives up its vote at once, but stays until the others have copied its values. */
   const isPossible = (change: MembershipChange): boolean =>
-    change.op !== 'remove' || hasLeftCluster(change.id) || values.mayRemove(change.id);
+    change.op !== 'remove' || hasLeftCluster(change.id) || copies.mayRemove(change.id);
   const next = (): MembershipChange | null => {
     const { current } = tracker;
     if (placement === null) return nextChange(current, see, isPossible);
