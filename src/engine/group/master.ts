@@ -37,13 +37,13 @@ export class Master {
     const { lease, tracker } = this.#group;
     const { node, version, renewal, leaseMs, expiresInMs, self } = lease.view(this.#group.clock.now());
     const url = node === null ? null : (memberOf(tracker.current, node)?.url ?? null);
-    return { node, url, version, renewal, leaseMs, expiresInMs, self: self && this.#health.outage === null };
+    return { node, url, version, renewal, leaseMs, expiresInMs, self: self && this.#health.isRunning };
   }
 
   /** True while this process holds the lease, by its own clock and with a margin. */
   get isSelf(): boolean {
     const { lease } = this.#group;
-    return this.#health.outage === null && lease.isHeld(this.#group.clock.now());
+    return this.#health.isRunning && lease.isHeld(this.#group.clock.now());
   }
 
   /** The node that the group wants to be master whenever it can, or null. */

@@ -11,7 +11,7 @@ import { mustKnow } from '../../state/format/protocol.js';
 import { SnapshotDamaged } from '../../state/format/sections.js';
 import { readFirstRows } from '../../state/snapshot/group-snapshot.js';
 import { MAIN, nameOf } from '../../state/system/groups.js';
-import { differenceIn } from '../group/guards/group-health.js';
+import { differenceIn } from '../group/guards/difference.js';
 import {
   CHECKPOINT_VARIABLE,
   type Checkpoint,

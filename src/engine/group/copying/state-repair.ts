@@ -4,7 +4,8 @@ import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { BLOCK_BYTES } from '../../log-store.js';
 import type { BlockRequest } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
-import { DIFFERENCE_VARIABLE, describeDifference, type GroupHealth } from '../guards/group-health.js';
+import { DIFFERENCE_VARIABLE, describeDifference } from '../guards/difference.js';
+import type { GroupHealth } from '../guards/group-health.js';
 import { type Checkpoint, writeBlocks } from '../log/checkpoint.js';
 
 /** What this component uses. */

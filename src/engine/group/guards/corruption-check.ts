@@ -7,7 +7,8 @@ import { quorumOf, votersOf } from '../../../core/membership.js';
 import type { MachineDigest } from '../../../state/snapshot/state-snapshots.js';
 import type { StateSum } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
-import { DIFFERENCE_VARIABLE, type Difference, type GroupHealth } from './group-health.js';
+import { DIFFERENCE_VARIABLE, type Difference } from './difference.js';
+import type { GroupHealth } from './group-health.js';
 
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'loop' | 'replicated' | 'self' | 'trace' | 'tracker'>;
@@ -144,7 +145,7 @@ export class CorruptionCheck {
       level: 'error',
       facts: { instance, peer, machines: machines.join(', ') || null, ...sums, majority },
     });
-    if (majority !== 'theirs' || this.#health.outage !== null) return;
+    if (majority !== 'theirs' || !this.#health.isRunning) return;
     this.#differs({ version: instance, machines, ...sums, peers: votersWith(theirs) });
   }
 
@@ -170,7 +171,8 @@ export class CorruptionCheck {
     const { replicated, clock, tracker } = this.#group;
     if (replicated.machineWithoutSnapshot !== null) {
       const machine = replicated.machineWithoutSnapshot;
-      this.#health.halt(
+      this.#health.suspend(
+        'halted',
         `the state differed from the majority's after instance ${found.version}, and cannot be replaced, because machine ${machine} does not support snapshots; restart this node`,
       );
       return;

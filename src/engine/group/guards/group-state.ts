@@ -1,0 +1,55 @@
+// The states of a group on this node, and what the node answers in each.
+import type { ErrorCode } from '../../errors.js';
+import type { Difference } from './difference.js';
+
+/** These states last until an event ends them. */
+export type Phase =
+  | { readonly name: 'running' }
+  | { readonly name: 'loading' | 'fenced' | 'halted' | 'moved' | 'removed'; readonly detail: string }
+  | { readonly name: 'repairing'; readonly detail: string; readonly difference: Difference }
+  /** With a difference, the repair continues when the store is back. */
+  | { readonly name: 'store-away'; readonly detail: string; readonly difference: Difference | null };
+
+/** A running group can also be in a state that only lasts as long as its cause. */
+export type GroupState =
+  | Phase
+  | { readonly name: 'stuck' | 'store-behind' | 'rejoining' | 'outside'; readonly detail: string };
+
+interface Answers {
+  /** The error for proposals and linearizable reads. */
+  readonly code: ErrorCode;
+  /** The check of /readyz that fails. Null if that is left to the checks of the membership and the log's position. */
+  readonly check: 'store' | 'log' | null;
+  /** Whether local reads get this node's state. */
+  readonly showsState: boolean;
+  /** Whether another node proposes for this one, and reports the outcomes. */
+  readonly passesOn: boolean;
+}
+
+export const ANSWERS: Readonly<Record<Exclude<GroupState['name'], 'running'>, Answers>> = {
+  loading: { code: 'store-unavailable', check: 'store', showsState: true, passesOn: false },
+  // The store has failed, and is being reopened.
+  'store-away': { code: 'store-unavailable', check: 'store', showsState: true, passesOn: true },
+  // The store hangs or is full, and the other nodes continue without this one.
+  'store-behind': { code: 'store-unavailable', check: 'store', showsState: true, passesOn: true },
+  // Another process has opened the store.
+  fenced: { code: 'fenced', check: 'store', showsState: false, passesOn: false },
+  // The next instance can't be applied, or is missing.
+  stuck: { code: 'halted', check: 'log', showsState: true, passesOn: false },
+  // The state differs from the majority's, and is being replaced.
+  repairing: { code: 'halted', check: 'log', showsState: false, passesOn: false },
+  // The log or the state is wrong, or this build can't read it.
+  halted: { code: 'halted', check: 'log', showsState: false, passesOn: false },
+  // This node has deleted its copy, and waits for a checkpoint.
+  rejoining: { code: 'catching-up', check: null, showsState: true, passesOn: false },
+  outside: { code: 'not-a-member', check: null, showsState: true, passesOn: false },
+  moved: { code: 'catching-up', check: null, showsState: true, passesOn: false },
+  removed: { code: 'group-not-found', check: null, showsState: true, passesOn: false },
+};
+
+/** Returns whether a group can go from one phase to another. Only a new process ends `halted`, and nothing ends the last three. */
+export function mayFollow(former: Phase['name'], next: Phase['name']): boolean {
+  return FINALITY[next] >= FINALITY[former];
+}
+
+const FINALITY = { loading: 0, running: 0, 'store-away': 0, repairing: 0, halted: 1, fenced: 2, moved: 3, removed: 3 };
