@@ -20,6 +20,8 @@ export interface Member {
   readonly replaces?: NodeId;
   /** Set for a voter that has gone: the standby that got a vote in its place. The next change makes this one a standby. */
   readonly successor?: NodeId;
+  /** Set for an observer that is removed as soon as no group needs its vote or its values. */
+  readonly isLeaving?: true;
 }
 
 export interface Membership {
@@ -41,6 +43,17 @@ export function memberOf(membership: Membership, node: NodeId): Member | undefin
 
 export function votersOf(membership: Pick<Membership, 'members'>): readonly Member[] {
   return membership.members.filter((member) => member.role === 'voter');
+}
+
+/** Whether the member is removed as soon as possible, because an operator has removed it or its replacement votes. */
+export function isLeaving(membership: Membership, node: NodeId): boolean {
+  return membership.members.some(({ id, role, replaces, isLeaving }) =>
+    id === node ? isLeaving === true : role === 'voter' && replaces === node,
+  );
+}
+
+export function withoutLeaving(membership: Membership): Membership {
+  return { ...membership, members: membership.members.filter(({ id }) => !isLeaving(membership, id)) };
 }
 
 /**

@@ -109,7 +109,7 @@ export class TestGroup {
       name: GROUP,
       groupsChanged: () => {},
       placement: options.placement ?? null,
-      followers: () => [],
+      needsOfOthers: () => [],
       firstGroups: [],
       self,
       origin: `${self}~1`,
@@ -128,6 +128,7 @@ export class TestGroup {
       loop: {
         isResuming: false,
         isStalled: false,
+        isWriting: () => false,
         peersNow: 0,
         // Nothing else waits for a turn.
         budget: new WorkBudget({ now: () => 0, defer: (work) => work() }),

@@ -1,6 +1,7 @@
 // The master of `main` gives away the places of servers that won't come back, and evens out the load. A move copies the state of a
 // group, so only a few run at a time.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
+import { withoutLeaving } from '../../core/membership.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/system/groups.js';
@@ -25,7 +26,8 @@ export function serversOf({
 }: Pick<GroupComponents, 'clock' | 'reports' | 'tracker'> & {
   readonly settings: Pick<GroupComponents['settings'], 'goneMs'>;
 }): Servers {
-  const main = tracker.current;
+  // The groups move away from a server that is being removed, and `main` keeps it until then.
+  const main = withoutLeaving(tracker.current);
   const presenceOf = (id: NodeId): Presence => {
     if (tracker.isLive(id)) return tracker.isStopping(id) ? 'stopping' : 'up';
     const awayMs = tracker.awayMs(id, clock.now(), true);

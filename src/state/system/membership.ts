@@ -20,6 +20,7 @@ const MEMBER = object({
   candidate: optional(oneOf([true])),
   replaces: optional(shortText),
   successor: optional(shortText),
+  isLeaving: optional(oneOf([true])),
 });
 const basis = { gid: shortText, expects: whole };
 const CHANGES = commands({
@@ -28,6 +29,7 @@ const CHANGES = commands({
   add: { ...basis, id: shortText, url: shortText, role: ROLE, replaces: orNull(shortText) },
   promote: { ...basis, id: shortText, store: shortText, replaces: optional(shortText) },
   update: { ...basis, id: shortText, url: orNull(shortText), role: orNull(ROLE), isExchange: optional(oneOf([true])) },
+  leave: { ...basis, id: shortText },
   remove: { ...basis, id: shortText, isForgotten: optional(oneOf([true])) },
   readmit: { ...basis, id: shortText, store: shortText },
   resize: { ...basis, voters: whole },

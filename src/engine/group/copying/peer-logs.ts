@@ -1,7 +1,5 @@
-// Asks other nodes for parts of their logs, and how much they have. Nothing is sent unless a caller needs it, so idle groups stay
-// silent.
+// Asks other nodes for parts of their logs.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
-import { votersOf } from '../../../core/membership.js';
 import { BLOCK_MS_MAX } from '../../limits.js';
 import type { LogReply } from '../../messages.js';
 import { poll } from '../../sleep.js';
@@ -15,21 +13,10 @@ export const REQUESTS_MAX = 32;
 /** A request for entries waits this many times as long as the last ones took, and twice as long after each one without a reply. */
 const PATIENCE_FACTOR = 4;
 const PATIENCE_MS_MIN = 1000;
-/** A voter is asked at most this often, and its reply counts for this long. */
-const POLL_MS = 100;
-const RECENT_MS = 2000;
-
-interface Poll {
-  reply: LogReply | null;
-  /** When the reply came, or the wait for it ended. Infinite until then. */
-  endedAt: Millis;
-  repliedAt: Millis;
-}
 
 export class PeerLogs {
   readonly #group: Uses;
   readonly #requests = new Map<number, { readonly peer: NodeId; readonly end: (reply: LogReply | null) => void }>();
-  readonly #polls = new Map<NodeId, Poll>();
   #number: number;
   #patienceMs: Millis = PATIENCE_MS_MIN;
   /** The peer that most recently sent entries. */
@@ -56,8 +43,8 @@ export class PeerLogs {
     const id = this.#number++;
     const askedAt = clock.now();
     const reply = await new Promise<LogReply | null>((end) => {
-      const timer = clock.after(limit > 0 ? this.#patienceMs : PATIENCE_MS_MIN, () => {
-        if (limit > 0) this.#patienceMs = Math.min(2 * (clock.now() - askedAt), BLOCK_MS_MAX);
+      const timer = clock.after(this.#patienceMs, () => {
+        this.#patienceMs = Math.min(2 * (clock.now() - askedAt), BLOCK_MS_MAX);
         end(null);
       });
       this.#requests.set(id, {
@@ -83,27 +70,10 @@ export class PeerLogs {
   }
 
   disconnected(peer: NodeId): void {
-    this.#polls.delete(peer);
     for (const request of this.#requests.values()) if (request.peer === peer) request.end(null);
   }
 
   close(): void {
     for (const { end } of this.#requests.values()) end(null);
-  }
-
-  /** Returns what another voter has replied a moment ago, or null, and asks it again. So callers have to repeat the call. */
-  poll(voter: NodeId): LogReply | null {
-    const { clock, tracker } = this.#group;
-    const voters = votersOf(tracker.current);
-    for (const known of this.#polls.keys()) if (!voters.some(({ id }) => id === known)) this.#polls.delete(known);
-    const poll = this.#polls.get(voter) ?? { reply: null, endedAt: Number.NEGATIVE_INFINITY, repliedAt: 0 };
-    this.#polls.set(voter, poll);
-    if (clock.now() >= poll.endedAt + POLL_MS) {
-      poll.endedAt = Number.POSITIVE_INFINITY;
-      void this.ask(voter, 0, 0).then((reply) => {
-        Object.assign(poll, { reply, endedAt: clock.now(), repliedAt: clock.now() });
-      });
-    }
-    return clock.now() < poll.repliedAt + RECENT_MS ? poll.reply : null;
   }
 }

@@ -1,7 +1,7 @@
 // Background tasks of the master. While there is something to do, the master checks the group at intervals, and repeats
 // its proposals until they have taken effect.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
-import { isLearned, type Member, type Membership, memberOf, votersOf } from '../../../core/membership.js';
+import { isLearned, isLeaving, type Member, type Membership, memberOf, votersOf } from '../../../core/membership.js';
 import { type MembershipChange, requestedRole } from '../../../core/membership-change.js';
 import { keepsQuorum, nextChange, readmissions, removal, type See, unfinished } from '../../../core/next-change.js';
 import { MEMBERSHIP, SETTINGS } from '../../../state/format/batch.js';
@@ -169,12 +169,15 @@ export function reconcileMembers(
     const changes = [...unfinished(current, see), ...readmissions(current, see), ...moves];
     return changes.filter((change) => !lacksMachine(change));
   };
-  /** `main` only removes a member by force, or when the groups with the same members can do without it. */
+  /** `main` only removes a member by force, or when no group needs it. */
   const hasLeftCluster = (id: NodeId): boolean =>
     placement?.isInCluster(id) === false && (placement.isPlaced() ? see(id).isForgotten : !tracker.isLive(id));
   /** A member gives up its vote at once, but stays until the others have copied its values. */
-  const isPossible = (change: MembershipChange): boolean =>
-    change.op !== 'remove' || hasLeftCluster(change.id) || copies.mayRemove(change.id);
+  const isPossible = (change: MembershipChange): boolean => {
+    if (change.op !== 'remove' || hasLeftCluster(change.id)) return true;
+    // The member itself may have asked for its removal, and still wait for the voters to learn that.
+    return copies.mayRemove(change.id) && (isKnown() || !memberOf(tracker.current, change.id)?.isLeaving);
+  };
   const next = (): MembershipChange | null => {
     const { current } = tracker;
     if (placement === null) return nextChange(current, see, isPossible);
@@ -220,8 +223,9 @@ export function reconcileMembers(
 }
 
 /** Whether the master has to check this member at intervals. Standbys only get a vote from the master of `main`. */
-function mayChange({ id, role, store, candidate, replaces, successor }: Member, tracker: PeerTracker): boolean {
-  if (role !== 'voter') return candidate === true;
+function mayChange(member: Member, tracker: PeerTracker): boolean {
+  const { id, role, store, candidate, replaces, successor } = member;
+  if (role !== 'voter') return candidate === true || member.isLeaving === true;
   const hasOtherStore = store !== (tracker.storeOf(id) ?? store);
   return store === null || hasOtherStore || replaces !== undefined || successor !== undefined;
 }
@@ -255,8 +259,10 @@ function changesTowards(main: Membership, current: Membership): readonly Members
     const own = memberOf(current, id);
     const role = requestedRole(member);
     if (own === undefined) {
+      if (role !== 'voter' && isLeaving(main, id)) return [];
       // A voter stays until its replacement votes, which only another voter ever does.
-      const replaced = role === 'voter' ? (members.find((other) => other.id === member.replaces) ?? leaving[0]) : null;
+      const old = [...members.filter((other) => other.id === member.replaces), ...leaving];
+      const replaced = role === 'voter' ? votersOf({ members: old })[0] : null;
       return [{ op: 'add', ...basis, id, url, role, replaces: replaced?.id ?? null }];
     }
     // It was replaced, and only stays until its values are copied. With a vote, it would lose that again and again.

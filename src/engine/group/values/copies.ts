@@ -1,51 +1,181 @@
-// A copy is only given up, by a member that leaves or whose disk is nearly full, when a majority of the other voters has one.
-import type { InstanceId, NodeId } from '../../../core/ids.js';
-import { memberOf, votersOf } from '../../../core/membership.js';
-import type { LogReply } from '../../messages.js';
+// Knows who has which values, from what the members report about their own disks. Giving up a copy, removing a member, stopping and
+// readiness all depend on that. Reports are only sent when a caller needs them, so callers must repeat a call that says no.
+import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
+import { isLeaving, type Membership, memberOf, quorumOf, votersOf } from '../../../core/membership.js';
+import { clipRanges, type InstanceRange } from '../../log-store.js';
+import type { StoredReport, StoredRequest } from '../../messages.js';
 import type { ReadyCheck } from '../../views.js';
-import type { PeerLogs } from '../copying/peer-logs.js';
 import type { GroupComponents } from '../group-components.js';
+import type { GroupHealth } from '../guards/group-health.js';
+import type { DetachedLog } from './detached-log.js';
 import type { KeptValues } from './kept-values.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'capacity' | 'followers' | 'name' | 'self' | 'tracker'>;
+type Uses = Pick<
+  GroupComponents,
+  | ('capacity' | 'clock' | 'firstNumber' | 'logCache' | 'loop' | 'name' | 'needsOfOthers' | 'placement')
+  | ('replicated' | 'self' | 'tracker')
+>;
 
+type Ranges = readonly InstanceRange[];
+type Report = Omit<StoredReport, 'type' | 'id'>;
+
+/** The intention to do without the copy of a member. */
+interface Decision {
+  readonly membership: Membership;
+  /** The first request that was sent after it. */
+  readonly firstId: number;
+  /** Later instances aren't waited for, because the reports of a busy group would never catch up. */
+  readonly end: InstanceId;
+  checkedAt: Millis;
+}
+
+/** The members are asked at most this often. */
+const ASK_MS = 100;
+/** A report, and a decision that isn't checked again, expire after this time. */
+const RECENT_MS = 3000;
+/** For this long after its start, a node that lacks values waits for all members, because their links come up one by one. */
+const CONNECTING_MS = 10_000;
 const NONE = Number.POSITIVE_INFINITY;
 const MEGABYTE = 1024 * 1024;
 
 export class Copies {
   readonly #group: Uses;
+  readonly #health: GroupHealth;
   readonly #values: KeptValues;
-  readonly #peers: PeerLogs;
+  readonly #detached: DetachedLog;
+  readonly #startedAt: Millis;
+  /** The last report of each other member. */
+  readonly #reports = new Map<NodeId, StoredReport & { expiresAt: Millis }>();
+  readonly #decisions = new Map<NodeId, Decision>();
+  #nextId: number;
+  #askAt: Millis = 0;
+  #hasBeenReady = false;
 
-  constructor(group: Uses, values: KeptValues, peers: PeerLogs) {
+  constructor(group: Uses, health: GroupHealth, values: KeptValues, detached: DetachedLog) {
     this.#group = group;
+    this.#health = health;
     this.#values = values;
-    this.#peers = peers;
+    this.#detached = detached;
+    this.#startedAt = group.clock.now();
+    this.#nextId = group.firstNumber;
   }
 
-  /** Returns a check that fails while this node copies, because operators wait for it before they replace the next server. */
-  ready(): readonly ReadyCheck[] {
-    if (this.#values.isComplete) return [];
-    const { capacity, name, self, tracker } = this.#group;
-    const bytes = this.#values.missingBytes;
-    const hasSpace = capacity.hasSpare(bytes);
-    const lack = `this node lacks about ${Math.ceil(bytes / MEGABYTE)} MB of older values`;
-    const copying = this.#values.hasNoSource ? 'which no member that is up has' : 'and is copying them';
+  // ------------------------------------------------------------------------------------ reports
+
+  /** Asks a member right away, so that the first check of readiness already has its report. */
+  connected(peer: NodeId): void {
+    if (!this.#hasBeenReady && memberOf(this.#group.tracker.current, peer) !== undefined) this.#request(peer);
+  }
+
+  disconnected(peer: NodeId): void {
+    const report = this.#reports.get(peer);
+    if (report !== undefined) report.expiresAt = 0;
+  }
+
+  asked(peer: NodeId, { id, found }: StoredRequest): void {
+    const { loop, self } = this.#group;
+    if (loop.replica === null || this.#health.isCorrupt) return;
+    this.#values.fill(found);
+    const report = this.#own;
+    // The peer may delete its copy on this word, so what it has said before must not count here.
+    if (keepsCopy(report)) this.#decisions.delete(self);
+    loop.send(peer, { type: 'stored-report', id, ...report });
+    // It may have opened the group after this node asked.
+    if (!this.#reports.has(peer)) this.connected(peer);
+  }
+
+  reported(peer: NodeId, report: StoredReport): void {
+    const { clock, firstNumber, self, tracker } = this.#group;
+    // It may be meant for an earlier process of this node.
+    if (report.id < (this.#reports.get(peer)?.id ?? firstNumber) || report.id >= this.#nextId) return;
+    this.#reports.set(peer, { ...report, expiresAt: clock.now() + RECENT_MS });
+    for (const known of [this.#reports, this.#decisions])
+      for (const id of known.keys()) if (id !== self && memberOf(tracker.current, id) === undefined) known.delete(id);
+    this.#values.fill(common(this.#values.lost, readableIn([report])));
+  }
+
+  #ask(peers: readonly NodeId[]): void {
+    const { clock, self, tracker } = this.#group;
+    if (clock.now() < this.#askAt) return;
+    this.#askAt = clock.now() + ASK_MS;
+    for (const peer of new Set(peers)) if (peer !== self && tracker.isLive(peer)) this.#request(peer);
+  }
+
+  #request(peer: NodeId): void {
+    const lost = this.#reports.get(peer)?.lost ?? [];
+    const found = lost.length === 0 ? [] : common(lost, readableIn([this.#own, ...this.#reports.values()]));
+    this.#group.loop.send(peer, { type: 'stored-request', id: this.#nextId++, found });
+  }
+
+  get #own(): Report {
+    const { capacity, logCache, loop, replicated, self } = this.#group;
+    const open = loop.replica?.open ?? 0;
+    const end = loop.isWriting ? Math.min(open, logCache.durableThrough + 1) : open;
+    return {
+      firstValue: Math.min(this.#values.firstValue, replicated.applied + 1),
+      stored: clipRanges([...this.#detached.ranges, { first: logCache.firstInStore, end }], { first: 0, end: NONE }),
+      lost: this.#values.lost,
+      isShort: capacity.isShort,
+      isLeaving: this.#isLeaving(self),
+    };
+  }
+
+  /** Whether the node has no vote, or is about to lose it, as far as this one knows. */
+  #isLeaving(id: NodeId): boolean {
+    const { placement, tracker } = this.#group;
+    const { role, successor } = memberOf(tracker.current, id) ?? {};
+    if (role !== 'voter' || successor !== undefined || tracker.isStopping(id)) return true;
+    if (isLeaving(tracker.current, id)) return true;
+    return placement !== null && memberOf(placement.members(), id)?.role !== 'voter';
+  }
+
+  // ------------------------------------------------------------------------------------ readiness
+
+  /**
+   * Returns a check that fails until a majority has reported, and this node has all that they have. Operators wait for that before they
+   * replace the next server. `isReadyOtherwise`: the other checks of the group pass.
+   */
+  ready(isReadyOtherwise: boolean): readonly ReadyCheck[] {
+    const { capacity, clock, logCache, self, tracker } = this.#group;
+    const { current } = tracker;
+    const { isComplete, missingBytes } = this.#values;
+    const name = `${this.#group.name}/values`;
+    const role = memberOf(current, self)?.role;
+    if (role === undefined || (isComplete && (this.#hasBeenReady || role === 'observer'))) return [];
+    const members = current.members.map(({ id }) => id);
+    const own = this.#own;
+    const reports = members.flatMap((id) => this.#reports.get(id) ?? []);
+    // A report that ends before this node's log begins says nothing about the instances in between.
+    const hasReported = (id: NodeId) => {
+      const stored = this.#reports.get(id)?.stored;
+      return (
+        id === self || (stored !== undefined && (isComplete || (stored.at(-1)?.end ?? NONE) >= logCache.firstKept))
+      );
+    };
+    const hasMajority = votersOf(current).filter(({ id }) => hasReported(id)).length >= quorumOf(current);
+    const isEarly = !isComplete && clock.now() < this.#startedAt + CONNECTING_MS && !members.every(hasReported);
+    const theirs = reports.flatMap((each) => clipRanges(readableIn([each]), { first: each.firstValue, end: NONE }));
+    const hasTheirs = hasMajority && !isEarly && hasAll(own, theirs, theirs);
+    this.#hasBeenReady ||= hasTheirs && isReadyOtherwise;
+    if (isComplete && (hasTheirs || !isReadyOtherwise)) return [];
+    if (role !== 'observer') this.#ask(members);
+    if (isComplete && !hasMajority)
+      return [{ name, ok: false, code: 'no-quorum', detail: 'too few voters have reported which values they have' }];
+    const hasSpace = capacity.hasSpare(missingBytes);
+    const lack = `this node lacks about ${Math.max(1, Math.ceil(missingBytes / MEGABYTE))} MB of older values`;
+    const copying = hasTheirs ? 'which no member has reported' : 'and is copying them';
     const detail = `${lack}, ${hasSpace ? copying : 'and has no space for them; add space, or shorten the retention'}`;
-    const ok = (hasSpace && this.#values.hasNoSource) || memberOf(tracker.current, self)?.role === 'observer';
-    return [{ name: `${name}/values`, ok, code: 'catching-up', detail }];
+    return [{ name, ok: hasTheirs || role === 'observer', code: 'catching-up', detail }];
   }
 
-  /** Returns whether a majority of the other voters has all values, and stays. Must be called again while it returns false. */
-  canDoWithout(member: NodeId, stays: (voter: NodeId) => boolean = () => true): boolean {
-    return this.#values.firstValue === NONE || this.#mostOthers(member, (_, voter) => stays(voter));
-  }
+  // ------------------------------------------------------------------------------------ giving a copy up
 
-  /** Like canDoWithout. A member of `main` also stays until the groups with the same members can do without it. */
+  /** Returns whether neither this group nor any other needs the member. Only `main` answers for other groups. */
   mayRemove(member: NodeId): boolean {
-    // Each has to ask the other voters, so none waits for the answer of another.
-    return [this.canDoWithout(member), ...this.#group.followers(member)].every(Boolean);
+    // Each group has to ask its voters, so none waits for the answer of another.
+    const needs = this.#group.needsOfOthers(member);
+    return this.#health.isCaughtUp && this.canDoWithout(member) && needs.length === 0;
   }
 
   /** A voter that stops is expected back. Any other member may have handed its vote over. */
@@ -55,26 +185,72 @@ export class Copies {
     return role === 'voter' || !tracker.hasQuorum() || this.canDoWithout(self);
   }
 
-  /**
-   * Returns the first instance that must stay although the disk is nearly full. The others are only asked while it is, so of two
-   * nodes that run out of space together, at least one knows about the other.
-   */
-  firstNeeded(): InstanceId {
+  /** Returns `before`, or the first value if a nearly full disk would delete a copy that the others need. */
+  firstNeeded(before: InstanceId): InstanceId {
     const { capacity, self } = this.#group;
-    const first = capacity.isShort ? this.#values.firstValue : NONE;
-    return first === NONE || this.#mostOthers(self, ({ isShort }) => !isShort) ? NONE : first;
+    if (!capacity.isShort || before <= this.#values.firstValue) return before;
+    return this.canDoWithout(self, before) ? before : this.#values.firstValue;
   }
 
-  #mostOthers(member: NodeId, isFit: (store: Pick<LogReply, 'isShort'>, voter: NodeId) => boolean): boolean {
-    const { capacity, self, tracker } = this.#group;
-    const { current } = tracker;
-    const others = votersOf(current).filter(({ id }) => id !== member);
-    const holders = others.filter(({ id }) => {
-      if (id === self) return this.#values.isComplete && isFit(capacity, id);
-      const reply = this.#peers.poll(id);
-      // An empty store lacks nothing as far as it knows.
-      return reply !== null && reply.isComplete && reply.lastChosen >= Math.max(current.version, 0) && isFit(reply, id);
+  /** Returns whether a majority of the voters other than `member` has all values, or those below `before`, and keeps them. */
+  canDoWithout(member: NodeId, before?: InstanceId): boolean {
+    const { clock, self, tracker } = this.#group;
+    const { firstValue } = this.#values;
+    if (firstValue === NONE) return true;
+    const decision = this.#decide(member);
+    const wanted = [{ first: firstValue, end: before ?? decision.end }];
+    const own = this.#own;
+    const reportOf = (id: NodeId): Report | null => {
+      const report = this.#reports.get(id);
+      if (report === undefined) return id === self ? own : null;
+      return report.id >= decision.firstId && clock.now() < report.expiresAt ? report : null;
+    };
+    // A member that is down might be able to read what the others can't.
+    const readable = reportOf(member) === null ? wanted : readableIn([own, ...this.#reports.values()]);
+    const others = votersOf(tracker.current).flatMap(({ id }) => (id === member ? [] : id));
+    const holders = others.filter((id) => {
+      const report = reportOf(id);
+      return report !== null && keepsCopy(report) && !this.#isLeaving(id) && hasAll(report, wanted, readable);
     });
-    return 2 * holders.length > others.length;
+    if (2 * holders.length > others.length) return true;
+    this.#ask([...others, member]);
+    return false;
   }
+
+  #decide(member: NodeId): Decision {
+    const { clock, logCache, tracker } = this.#group;
+    const [membership, checkedAt] = [tracker.current, clock.now()];
+    const known = this.#decisions.get(member);
+    const isSame = known?.membership === membership && checkedAt < known.checkedAt + RECENT_MS;
+    const decision = isSame ? known : { membership, firstId: this.#nextId, end: logCache.lastChosen + 1, checkedAt };
+    decision.checkedAt = checkedAt;
+    this.#decisions.set(member, decision);
+    return decision;
+  }
+}
+
+function keepsCopy({ isShort, isLeaving }: Report): boolean {
+  return !isShort && !isLeaving;
+}
+
+/** Returns whether a member has all wanted values, apart from holes: what it has lost only counts if it's `readable` elsewhere. */
+function hasAll({ firstValue, stored, lost }: Report, wanted: Ranges, readable: Ranges): boolean {
+  const kept = clipRanges(wanted, { first: firstValue, end: NONE });
+  return without(kept, stored).length === 0 && common(common(lost, kept), readable).length === 0;
+}
+
+function readableIn(reports: readonly Report[]): Ranges {
+  return reports.flatMap(({ stored, lost }) => without(stored, lost));
+}
+
+function common(ranges: Ranges, others: Ranges): Ranges {
+  return without(ranges, without(ranges, others));
+}
+
+function without(ranges: Ranges, others: Ranges): Ranges {
+  const outside = (rest: Ranges, { first, end }: InstanceRange) => [
+    ...clipRanges(rest, { first: 0, end: first }),
+    ...clipRanges(rest, { first: end, end: NONE }),
+  ];
+  return others.reduce(outside, ranges);
 }

@@ -1,0 +1,240 @@
+// Copies are only given up, and nodes only become ready, on the reports of the members.
+// only in test:all
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { InstanceId, NodeId } from '../../src/core/ids.js';
+import { jsonDraft } from '../../src/state/state-machine.js';
+import { Cluster, type SentMessage } from '../sim/cluster.js';
+
+const NEARLY_FULL = { total: 2e6, free: 2.2e5 };
+const EMPTY = { total: 1e9, free: 1e9 };
+
+const isReport = ({ message }: SentMessage) => message.type === 'stored-report';
+const isLearning = ({ message }: SentMessage) => ['accept', 'teach', 'log-reply', 'block'].includes(message.type);
+
+/** Returns the first of the new values. Each node that has learned them could delete them, because it has a checkpoint. */
+async function post(cluster: Cluster, { via = 'a', group = 'main', count = 40, bytes = 10_000 } = {}) {
+  const ids: InstanceId[] = [];
+  while (ids.length < count) {
+    const value = { machine: 'log', ...jsonDraft('x'.repeat(bytes)) };
+    ids.push((await cluster.result(cluster.group(via, group).proposals.submit(value))).instanceId);
+  }
+  await cluster.run(100);
+  await cluster.result(cluster.group(via, group).checkpoints.take());
+  return ids[0] ?? assert.fail();
+}
+
+/** A node notices its space when it applies an entry. */
+async function fillDisk(cluster: Cluster, id: NodeId): Promise<void> {
+  cluster.setSpace(id, NEARLY_FULL);
+  await cluster.result(cluster.group(id).checkpoints.setRetention({}));
+}
+
+const hasValue = (cluster: Cluster, id: NodeId, instance: InstanceId) => cluster.disk(id).first <= instance;
+
+const failing = (cluster: Cluster, id: NodeId) =>
+  cluster
+    .node(id)
+    .ready()
+    .flatMap(({ name, ok }) => (ok ? [] : name));
+
+const untilReady = (cluster: Cluster, id: NodeId) =>
+  cluster.until(`${id} is ready`, () => failing(cluster, id).length === 0);
+
+const rolesIn = (cluster: Cluster, id: NodeId, group = 'main') =>
+  cluster
+    .group(id, group)
+    .members.list()
+    .members.map(({ id, role }) => `${id} ${role}`)
+    .join();
+
+async function mustKeepUntilHealed(cluster: Cluster, first: InstanceId, heal: () => unknown): Promise<void> {
+  await cluster.run(2500);
+  assert.ok(hasValue(cluster, 'a', first));
+  cluster.isLost = () => false;
+  await heal();
+  await cluster.until('a has given up its copy', () => !hasValue(cluster, 'a', first));
+}
+
+test('a node keeps its copy until a voter that lags has learned the values', async () => {
+  const cluster = await Cluster.start();
+  cluster.isLost = (sent) => sent.to === 'b' && isLearning(sent);
+  const first = await post(cluster);
+  await fillDisk(cluster, 'a');
+  await mustKeepUntilHealed(cluster, first, () => cluster.reconnect('b'));
+});
+
+test('values that a voter has not written yet are no copy', async () => {
+  const cluster = await Cluster.start();
+  const release = cluster.hangDisk('b');
+  const first = await post(cluster);
+  await fillDisk(cluster, 'a');
+  await mustKeepUntilHealed(cluster, first, release);
+});
+
+test('a node that runs out of space does not rely on earlier reports', async () => {
+  const cluster = await Cluster.start();
+  const first = await post(cluster);
+  cluster.kill('a');
+  await cluster.startNode('a');
+  await untilReady(cluster, 'a');
+  cluster.isLost = isReport;
+  await fillDisk(cluster, 'a');
+  await mustKeepUntilHealed(cluster, first, () => {});
+});
+
+test('a node that has promised to keep its copy asks again before it deletes it', async () => {
+  const cluster = await Cluster.start();
+  const first = await post(cluster);
+  await cluster.result(cluster.group('b').checkpoints.take());
+  // The reports arrive when a has space again.
+  cluster.onSent = (sent) => isReport(sent) && sent.to === 'a' && cluster.setSpace('a', EMPTY);
+  await fillDisk(cluster, 'a');
+  await cluster.run(10);
+  cluster.onSent = () => {};
+  await fillDisk(cluster, 'b');
+  await cluster.until('b has given up its copy', () => !hasValue(cluster, 'b', first));
+  await fillDisk(cluster, 'a');
+  await cluster.run(3000);
+  assert.ok(hasValue(cluster, 'a', first));
+});
+
+test('a member is not removed while the others are short of space', async () => {
+  const cluster = await Cluster.start();
+  await post(cluster);
+  for (const id of cluster.ids) cluster.setSpace(id, NEARLY_FULL);
+  const [answer] = await cluster.answers([cluster.group('a').members.remove('c')]);
+  assert.equal(answer?.status === 'rejected' && answer.reason.code, 'would-lose-quorum');
+});
+
+test('a node keeps its copy while another one is on a voter that is being replaced', async () => {
+  const cluster = await Cluster.start();
+  const first = await post(cluster);
+  await cluster.join('d');
+  // The change that would take the vote of c doesn't come through.
+  cluster.isLost = ({ message }) => message.type === 'accept' && rolesIn(cluster, 'a').endsWith('d voter');
+  await cluster.result(cluster.group('a').members.replace('c', { id: 'd', url: 'http://d' }));
+  await cluster.until('d votes', () => rolesIn(cluster, 'c').endsWith('d voter'));
+  cluster.setSpace('b', NEARLY_FULL);
+  cluster.setSpace('a', NEARLY_FULL);
+  cluster.node('a').main.checkpoints.consider();
+  await mustKeepUntilHealed(cluster, first, () => cluster.setSpace('b', EMPTY));
+});
+
+test('a restarted node is not ready until a majority has reported', async () => {
+  const cluster = await Cluster.start();
+  await post(cluster);
+  cluster.kill('c');
+  cluster.isLost = isReport;
+  await cluster.startNode('c');
+  await cluster.run(20_000);
+  assert.deepEqual(failing(cluster, 'c'), ['main/values']);
+  cluster.isLost = (sent) => isReport(sent) && sent.from === 'b';
+  await untilReady(cluster, 'c');
+});
+
+test('a node that restarts in the middle of its copy is not ready while it has no links', async () => {
+  const cluster = await Cluster.start({ nodes: ['a'] });
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ keepInstances: 60, keepDays: 0 }));
+  await post(cluster, { count: 120, bytes: 10 });
+  cluster.isLost = ({ message }) => message.type === 'log-reply';
+  await cluster.join('b', true);
+  await cluster.until('b has the state', () => cluster.disk('b').checkpoint >= 0);
+  await cluster.run(2000);
+  for (const id of ['a', 'b']) cluster.kill(id);
+  await cluster.startNode('b');
+  await cluster.run(20_000);
+  assert.ok(failing(cluster, 'b').includes('main/values'));
+});
+
+test('nodes that restart together are ready at the first check, and then send no reports', async () => {
+  const cluster = await Cluster.start({ groups: ['main', 'events'] });
+  await cluster.until('a has the group', () => cluster.node('a').group('events')?.master.view().node != null);
+  await post(cluster, { group: 'events', count: 3 });
+  for (const id of cluster.ids) cluster.kill(id);
+  for (const id of cluster.ids) await cluster.startNode(id);
+  await cluster.run(1000);
+  cluster.sent.length = 0;
+  for (let check = 0; check < 3; check++) {
+    for (const id of cluster.ids) assert.deepEqual(failing(cluster, id), [], id);
+    await cluster.run(5000);
+  }
+  assert.deepEqual(cluster.sent.filter(isReport), []);
+});
+
+test('a replaced server stays an observer while another group needs its vote', async () => {
+  const cluster = await Cluster.start({ groups: ['main', 'bank'], leaseMs: 1000 });
+  await cluster.until('a has the group', () => cluster.node('a').group('bank')?.master.view().node != null);
+  cluster.isLost = ({ to, group }) => to === 'd' && group !== 'main';
+  await cluster.join('d');
+  await cluster.result(cluster.group('a').members.replace('c', { id: 'd', url: 'http://d' }));
+  await cluster.run(5000);
+  assert.equal(rolesIn(cluster, 'a'), 'a voter,b voter,c observer,d voter');
+  cluster.isLost = () => false;
+  await cluster.until('c is removed', () => rolesIn(cluster, 'a') === 'a voter,b voter,d voter');
+  assert.doesNotMatch(rolesIn(cluster, 'a', 'bank'), /c voter|d learner/);
+});
+
+/** Returns a cluster in which s was removed, but has the only copy of a group, because `isLost` keeps a from getting it. */
+async function withRemovedServer(isLost: (sent: SentMessage) => boolean) {
+  const cluster = await Cluster.start({ nodes: ['a'], leaseMs: 1000, goneMs: 500 });
+  await cluster.join('s', true);
+  await untilReady(cluster, 's');
+  await cluster.result(cluster.node('a').groups.add('acme', { members: ['s'] }));
+  await cluster.until('s has the group', () => cluster.node('s').group('acme') !== undefined);
+  await cluster.result(cluster.group('s', 'acme').checkpoints.setRetention({ keepInstances: 60, keepDays: 0 }));
+  const first = (await post(cluster, { via: 's', group: 'acme', count: 120, bytes: 50_000 })) + 70;
+  cluster.isLost = isLost;
+  await cluster.result(cluster.group('a').members.remove('s'));
+  return { cluster, first };
+}
+
+test('a removed server stays an observer until its groups have moved', async () => {
+  const { cluster, first } = await withRemovedServer(({ message }) => message.type === 'log-reply');
+  await cluster.run(3000);
+  cluster.kill('s');
+  await cluster.run(30_000);
+  assert.equal(rolesIn(cluster, 'a'), 'a voter,s observer');
+  cluster.isLost = () => false;
+  await cluster.startNode('s');
+  await cluster.run(10_000);
+  await cluster.until('s is removed', () => rolesIn(cluster, 'a') === 'a voter');
+  cluster.kill('s');
+  assert.equal((await cluster.result(cluster.group('a', 'acme').log.instance(first))).values.length, 1);
+});
+
+test('force removes a server whose groups still need it', async () => {
+  const { cluster } = await withRemovedServer(({ message }) => message.type === 'log-reply');
+  await cluster.result(cluster.group('a').members.remove('s', { force: true }));
+  assert.equal(rolesIn(cluster, 'a'), 'a voter');
+});
+
+test('a server that stops does not give up while it sends values', async () => {
+  const { cluster } = await withRemovedServer(({ message }) => message.type === 'log-reply');
+  await cluster.run(3000);
+  let mayStop: boolean | null = null;
+  void cluster
+    .node('s')
+    .drain(100, 15_000)
+    .then((result) => {
+      mayStop = result;
+    });
+  await cluster.run(60_000);
+  assert.equal(mayStop, null);
+  cluster.isLost = () => false;
+  await cluster.run(20_000);
+  assert.equal(mayStop, true);
+});
+
+test('an observer that is replaced stays until the voters have its values', async () => {
+  const cluster = await Cluster.start();
+  await post(cluster, { count: 3 });
+  for (const id of ['d', 'e']) await cluster.join(id);
+  await cluster.result(cluster.group('a').members.add({ id: 'd', url: 'http://d', role: 'observer' }));
+  cluster.isLost = isReport;
+  await cluster.result(cluster.group('a').members.replace('d', { id: 'e', url: 'http://e' }));
+  await cluster.run(3000);
+  assert.match(rolesIn(cluster, 'a'), /d observer,e observer/);
+  cluster.isLost = () => false;
+  await cluster.until('d is removed', () => !rolesIn(cluster, 'a').includes('d '));
+});
