@@ -9,7 +9,9 @@ export const CONNECTION_GRACE_MS = 1000;
 
 /** Interval of pings to the followers of a feed. */
 export const BEAT_MS = 15_000;
-/** How often a feed is checked for a token or a group that was removed. */
+/** How often a feed is checked for a token or a group that was removed, and for a node that is cut off. */
 export const ACCESS_CHECK_MS = 500;
 /** A follower is told at least this often how far the log is, when its filter hides everything. */
 export const BOOKMARK_MS = 5000;
+/** A node that hasn't been able to learn of commits for this long ends its feeds. */
+export const ISOLATED_MS_MAX = 15_000;
