@@ -71,6 +71,8 @@ export const APPLY_AGAIN_MS_MAX = 30_000;
 /** Disk space reserved for votes and deletes, in addition to the next checkpoint. */
 export const RESERVED_SHARE = 1 / 16;
 export const RESERVED_BYTES_MAX = 256 * MEGABYTE;
+/** A value up to this size is stored even if the disk seems full or is behind, because deletes free space. */
+export const SMALL_BYTES = 4096;
 /** With less free space, the log gives back what is missing. */
 export const SHORT_SHARE = 1 / 10;
 export const SHORT_BYTES_MAX = 1024 * MEGABYTE;

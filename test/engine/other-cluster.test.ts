@@ -21,7 +21,7 @@ test('a node of another cluster is disconnected as soon as it reports its cluste
       gid,
       lastChosen: 7,
       state: null,
-      hasRoom: true,
+      room: 5,
       missingBytes: 0,
       stateBytesMax: 1,
     });

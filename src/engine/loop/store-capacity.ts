@@ -1,11 +1,8 @@
 // One budget for the store that all groups of a node share. Only a checkpoint allows trimming, so the next one of each group must
-// always fit. When space is short, all logs give back what has no kept values. Then commands that add are refused, while deletes,
-// checkpoints, retention changes and restarts still work.
+// always fit. When space is short, all logs give back what has no kept values. group/admission.ts decides what
+// the rest is used for.
 import type { Millis } from '../../core/ids.js';
-import type { ReplicatedState } from '../../state/replicated-state.js';
-import type { Draft } from '../../state/state-machine.js';
 import { KEEP_BYTES_MIN } from '../../state/system/settings.js';
-import { PaxmeshError } from '../errors.js';
 import { RESERVED_BYTES_MAX, RESERVED_SHARE, SHORT_BYTES_MAX, SHORT_SHARE } from '../limits.js';
 import type { LogStore, Space } from '../log-store.js';
 import type { Clock, Timer } from '../ports.js';
@@ -21,6 +18,24 @@ const NAMED_GROUPS_MAX = 3;
 const REVIEW_MS = 1000;
 /** The logs of all groups are measured at most this often. */
 const MEASURED_MS = 100;
+
+/** With less than this share of the reserve free, a process only writes a few more portions. */
+const LOW_SHARE = 3 / 4;
+const PORTION_SHARE = 1 / 16;
+const PORTION_BYTES_MAX = 4 * MEGABYTE;
+/** What an entry costs in a store besides its value, at most. */
+const ENTRY_BYTES = 512;
+/** A log can take this many times the size of its values. */
+const LOG_FACTOR = 4;
+
+/**
+ * What a store still has room for. Each level includes those below it: changes of the retention, of members and of groups; removals
+ * of streams; the lease; commands that don't add to the state; and all others.
+ */
+export const ROOM = { none: 0, settings: 1, removals: 2, lease: 3, deletes: 4, all: 5 };
+export type Room = number;
+/** Where the levels end, in portions, from `deletes` down to `settings`. */
+const ENDS = [2, 3, 4, 5] as const;
 
 type CapacityStore = Pick<LogStore, 'kind' | 'space'>;
 
@@ -55,6 +70,11 @@ export class StoreCapacity {
   /** Each group, with an upper bound for the size of its next checkpoint. */
   readonly #users = new Map<StoreUser, number>();
   #checkpointBytes = 0;
+  /**
+   * How much the logs have grown since the reserve ran low. It's counted, not read from the store, which can have more than it shows:
+   * a file in reserve, and segments that are prepared. So deletes also work after another program has taken all free space.
+   */
+  #spentBytes = 0;
   #lastMeasured: Measured | null = null;
   #review: Timer | null = null;
 
@@ -152,7 +172,7 @@ export class StoreCapacity {
 
   /** Why nothing can be added, or null. */
   get problem(): string | null {
-    return this.free > 0 ? null : this.#explain();
+    return this.free > 0 ? null : this.explain(this.roomFor(0));
   }
 
   /**
@@ -163,18 +183,42 @@ export class StoreCapacity {
     return this.free > 2 * bytes;
   }
 
-  /**
-   * Returns why there is no space for a command that adds to the state, or null. `waitingBytes` is the size of the
-   * commands that were admitted earlier but are not applied yet.
-   */
-  refusal(
-    command: Draft & { readonly machine: string },
-    waitingBytes: number,
-    replicated: ReplicatedState,
-  ): PaxmeshError | null {
-    if (this.hasRoomFor(waitingBytes + command.bytes.length) || !replicated.addsState(command)) return null;
-    this.consider();
-    return new PaxmeshError('store-unavailable', this.#explain());
+  /** Returns what this store has room for, once it has this much more. */
+  roomFor(bytes: number): Room {
+    if (this.hasRoomFor(bytes)) return ROOM.all;
+    const above = this.#aboveLow;
+    // Whatever was trimmed since doesn't count.
+    const spent = above > 0 ? -above : Math.min(this.#spentBytes, LOG_FACTOR * this.#measured.logBytes);
+    return ENDS.filter((end) => spent + bytes < end * this.#portionBytes).length;
+  }
+
+  /** Called for each entry of any group. */
+  wrote(valueBytes: number): void {
+    if (this.#aboveLow > 0) {
+      this.#spentBytes = 0;
+      return;
+    }
+    const portion = this.#portionBytes;
+    const spent = this.#spentBytes;
+    // The first value was admitted before the shortage. Later ones can be under way before their proposer knows the level here, so a
+    // large one only uses up the present level, and never the last.
+    const end = portion * (ENDS.find((each) => spent < each * portion) ?? 0);
+    const next = spent === 0 || end === this.lastReserveBytes ? spent : spent + valueBytes;
+    this.#spentBytes = Math.max(spent, Math.min(next + ENTRY_BYTES, end));
+  }
+
+  /** How much a process writes after the reserve has run low. */
+  get lastReserveBytes(): number {
+    return ENDS[3] * this.#portionBytes;
+  }
+
+  get #portionBytes(): number {
+    return Math.min(reservedOf(this.#store.space.total) * PORTION_SHARE, PORTION_BYTES_MAX);
+  }
+
+  get #aboveLow(): number {
+    const { total, free } = this.#store.space;
+    return free - LOW_SHARE * reservedOf(total);
   }
 
   /** What the operator must know about the space, or null. */
@@ -182,7 +226,7 @@ export class StoreCapacity {
     const { total, free } = this.#store.space;
     const { isShort } = this;
     if (!isShort && free >= (1 - WARNING_SHARE) * total) return null;
-    if (this.free <= 0) return this.#explain();
+    if (this.free <= 0) return this.problem;
     if (this.#measured.keptBytes >= NEGLIGIBLE_SHARE * total) {
       const percent = Math.floor(100 * (1 - free / total));
       return `the store is nearly full (${percent} %): only ${this.#left} are left, and kept values aren't deleted to make space; ${this.#remedies()}`;
@@ -191,19 +235,25 @@ export class StoreCapacity {
     return `the store is nearly full: only ${this.#left} are left, so old changes of keys, locks and other state are deleted early; ${this.#moreSpace}`;
   }
 
-  #explain(): string {
-    return `the store is full: only ${this.#left} are left, for operations that free space; ${this.#remedies()}`;
+  /** Says why the store only has this room, and what helps. */
+  explain(room: Room): string {
+    if (room >= ROOM.deletes)
+      return `the store is full: only ${this.#left} are left, for operations that free space; ${this.#remedies()}`;
+    if (room === ROOM.none)
+      return `the store is full, and has used up its last reserve; ${this.#moreSpace}, or restart this node and shorten the retention`;
+    const accepted = `changes of the retention and of members, and removals of groups${room >= ROOM.removals ? ' and streams' : ''}`;
+    return `the store is full, and its last reserve is only for ${accepted}; ${this.#remedies('remove a group')}`;
   }
 
-  #remedies(): string {
+  #remedies(removal = 'delete data'): string {
     const { largest } = this.#measured;
     const [first] = largest;
-    if (first === undefined) return `delete data, or ${this.#moreSpace}`;
+    if (first === undefined) return `${removal}, or ${this.#moreSpace}`;
     const sizes = largest.map(({ group, keptBytes }) => `group ${group} keeps ${sizeOf(keptBytes)}`).join(', ');
     const keepBytes = Math.max(Math.floor(first.keptBytes / 2), KEEP_BYTES_MIN);
     const patch = JSON.stringify(first.isPaused ? { trimming: 'running' } : { keepBytes });
     const command = `curl -X PATCH -d '${patch}' $PAXMESH_URL/v1/groups/${first.group}/retention`;
-    return `delete data, ${this.#moreSpace}, or shorten the retention (${sizes}): ${command}`;
+    return `${removal}, ${this.#moreSpace}, or shorten the retention (${sizes}): ${command}`;
   }
 
   get #left(): string {

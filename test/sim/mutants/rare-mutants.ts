@@ -278,6 +278,24 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'an older process cannot take the store back by opening it again',
   ),
   scripted(
+    'deletes use up the last reserve',
+    { 'last-reserve': instead('return ROOM.settings;') },
+    'test/engine/last-reserve.test.ts',
+    'deletes leave the last reserve to the commands that end the shortage',
+  ),
+  scripted(
+    'a voter spends its last reserve on values that the others can store',
+    { 'voters-keep-last-reserve': [/ && .*\)/, ')'] },
+    'test/engine/last-reserve.test.ts',
+    'a voter at its last reserve stays behind while the others have space',
+  ),
+  scripted(
+    'a node with space proposes whatever the other voters have left',
+    { 'proposers-ask-the-majority': always },
+    'test/engine/last-reserve.test.ts',
+    'a node with space stops when a majority is at its last reserve, and continues when that has space',
+  ),
+  scripted(
     'a damaged block is accepted',
     { 'block-checksum': withoutLast, 'checkpoint-checksum': skip, 'section-checksum': withoutLast },
     'test/engine/checkpoint-install.test.ts',

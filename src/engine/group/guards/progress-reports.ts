@@ -2,6 +2,7 @@
 // and whether its store has space. That reveals members that lag, belong to another cluster, have another state, or are full.
 import type { Millis } from '../../../core/ids.js';
 import { sharedMoment } from '../../loop/deadlines.js';
+import { ROOM, type Room } from '../../loop/store-capacity.js';
 import type { Progress } from '../../messages.js';
 import type { PeerHello } from '../../ports.js';
 import type { GroupComponents } from '../group-components.js';
@@ -10,7 +11,7 @@ import type { CorruptionCheck } from './corruption-check.js';
 /** What this component uses. */
 type Uses = Pick<
   GroupComponents,
-  'capacity' | 'logCache' | 'loop' | 'memory' | 'replicated' | 'self' | 'trace' | 'tracker' | 'transport'
+  'admission' | 'capacity' | 'logCache' | 'loop' | 'memory' | 'replicated' | 'self' | 'trace' | 'tracker' | 'transport'
 >;
 
 /** A report follows after this time, at the next moment that all groups share. */
@@ -19,6 +20,7 @@ const REPORT_MS = 500;
 export class ProgressReports {
   readonly #group: Uses;
   readonly #corruptionCheck: CorruptionCheck;
+  #reportedRoom: Room = ROOM.all;
 
   constructor(group: Uses, corruptionCheck: CorruptionCheck) {
     this.#group = group;
@@ -27,21 +29,26 @@ export class ProgressReports {
 
   /** Called when an instance was chosen, or there is other news. */
   advanced(now: Millis): void {
-    this.#group.loop.deadlines.setBy('progress', sharedMoment(now + REPORT_MS, REPORT_MS));
+    // The peers must stop proposing before this store has no room left.
+    const isUrgent = this.#group.capacity.roomFor(0) < this.#reportedRoom;
+    this.#group.loop.deadlines.setBy('progress', isUrgent ? now : sharedMoment(now + REPORT_MS, REPORT_MS));
   }
 
-  report(): void {
+  report(now: Millis): void {
     const { gid, current } = this.#group.tracker;
     const state = this.#corruptionCheck.newest;
-    const hasRoom = this.#group.capacity.problem === null;
+    const room = this.#group.capacity.roomFor(0);
+    this.#reportedRoom = room;
+    // The peers might propose nothing until they hear that there is space again.
+    if (room < ROOM.all) this.advanced(now);
     const { lastChosen } = this.#group.logCache;
     const stateBytesMax = this.#group.memory.reportedMax;
     const missingBytes = this.#group.tracker.missingBytesAt(this.#group.self);
-    const report: Progress = { type: 'progress', gid, lastChosen, state, hasRoom, missingBytes, stateBytesMax };
+    const report: Progress = { type: 'progress', gid, lastChosen, state, room, missingBytes, stateBytesMax };
     for (const { id } of current.members) if (id !== this.#group.self) this.#group.loop.send(id, report);
   }
 
-  heard({ id, store }: PeerHello, { gid, lastChosen, state, hasRoom, missingBytes, stateBytesMax }: Progress): void {
+  heard({ id, store }: PeerHello, { gid, lastChosen, state, room, missingBytes, stateBytesMax }: Progress): void {
     // A node without any data of an added group only knows the group's first gid, which `paxmesh recover` may have
     // changed.
     const own = this.#group.replicated.applied < 0 ? null : this.#group.tracker.gid;
@@ -52,7 +59,7 @@ export class ProgressReports {
       return;
     }
     this.#group.tracker.progress(id, lastChosen);
-    this.#group.tracker.room(id, hasRoom);
+    this.#group.admission.heard(id, room);
     this.#group.tracker.lacks(id, missingBytes);
     this.#group.memory.heard(id, stateBytesMax);
     if (state !== null) this.#corruptionCheck.heard(id, state);

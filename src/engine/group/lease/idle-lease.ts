@@ -10,12 +10,14 @@ import type { LogStore } from '../../log-store.js';
 import type { GroupLoop } from '../../loop/group-loop.js';
 import type { ExtendLease, LeaseExtended } from '../../messages.js';
 import type { Clock, PeerHello } from '../../ports.js';
+import type { Admission } from '../admission.js';
 import type { PeerTracker } from '../peers/peer-tracker.js';
 import type { LeaseKeeper } from './lease-keeper.js';
 
 /** What this component uses. */
 interface Uses {
   readonly self: NodeId;
+  readonly admission: Admission;
   readonly clock: Clock;
   readonly store: LogStore;
   readonly loop: GroupLoop;
@@ -51,12 +53,14 @@ export class IdleLease {
 
   /** Called when the lease is due for renewal. Returns false if that must be in the log. */
   ask({ renewal, startedAtMs: renewedAt, leaseMs }: MasterState, now: Millis): boolean {
-    const { loop, self, tracker } = this.#group;
+    const { admission, loop, self, tracker } = this.#group;
     const open = this.#settledOpen;
-    if (open === null || this.#idleEntries < IDLE_ENTRIES || now - renewedAt >= LEASES_MAX * leaseMs) return false;
     const voters = votersOf(tracker.current);
+    if (open === null || tracker.liveVoters().length < voters.length) return false;
     const waitsForTime = loop.deadlines.at('machines') !== NEVER;
-    if (waitsForTime || tracker.liveVoters().length < voters.length) return false;
+    const isIdle = this.#idleEntries >= IDLE_ENTRIES && now - renewedAt < LEASES_MAX * leaseMs && !waitsForTime;
+    // Renewals alone would use up the last reserve in time.
+    if (!isIdle && !admission.isAtLastReserve) return false;
     const request: ExtendLease = { type: 'extend-lease', renewal, startedAtMs: Math.floor(now), open };
     this.#asked = { request, missing: new Set(voters.map(({ id }) => id)) };
     for (const { id } of tracker.current.members) if (id !== self) loop.send(id, request);

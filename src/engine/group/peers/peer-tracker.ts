@@ -26,7 +26,6 @@ interface KnownNode {
   owed?: InstanceId | undefined;
   /** The highest instance that it is known to hold. */
   lastChosen?: InstanceId | undefined;
-  isFull?: boolean;
   /** How much of the kept log it still has to copy. */
   missingBytes?: number;
   awaySince?: Millis | undefined;
@@ -214,22 +213,12 @@ export class PeerTracker {
     node.lastChosen = Math.max(lastChosen, node.lastChosen ?? -1);
   }
 
-  room(from: NodeId, hasRoom: boolean): void {
-    this.#node(from).isFull = !hasRoom;
-  }
-
   lacks(id: NodeId, missingBytes: number): void {
     this.#node(id).missingBytes = missingBytes;
   }
 
   missingBytesAt(id: NodeId): number {
     return this.#nodes.get(id)?.missingBytes ?? 0;
-  }
-
-  /** Returns the other reachable voters that have not reported a full store. */
-  othersWithRoom(): readonly NodeId[] {
-    const ids = this.liveVoters().map(({ id }) => id);
-    return ids.filter((id) => id !== this.self && this.#nodes.get(id)?.isFull !== true);
   }
 
   /** Returns the identity that a node's store has proved, or null before its first handshake. */

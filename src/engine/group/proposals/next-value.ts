@@ -99,8 +99,8 @@ export class NextValue {
   #forward(replica: Replica, now: Millis): boolean {
     const { forwarder, lease, queue } = this.#group;
     const target = forwarder.target(replica, lease.state?.node ?? null, now);
-    if (target === null) queue.refuseWithoutRoom();
-    else forwarder.forwardTo(target, now);
+    queue.refuseWithoutRoom(target !== null);
+    if (target !== null) forwarder.forwardTo(target, now);
     return target !== null;
   }
 

@@ -50,13 +50,18 @@ const BACKOFF_MIN = 2;
 const BACKOFF_MAX = 64;
 
 /**
- * Hands the lease to the preferred master. Without a preference, hands it to another node if this one's disk is full,
- * because it then accepts no proposals, or if this one is master of two more groups than the other. The successor must
+ * Hands the lease to the preferred master. Without a preference, hands it to a node with more space if this one's
+ * disk is full, or if this one is master of two more groups than the other. The successor must
  * have been a connected voter with the whole log for the length of a lease. During a hand-over there is briefly no
  * master, so the delay after each failed attempt grows.
  */
 export function placeMaster(
-  { capacity, clock, masterCounts, tracker }: Pick<GroupComponents, 'capacity' | 'clock' | 'masterCounts' | 'tracker'>,
+  {
+    admission,
+    clock,
+    masterCounts,
+    tracker,
+  }: Pick<GroupComponents, 'admission' | 'clock' | 'masterCounts' | 'tracker'>,
   master: Master,
 ): MasterTask {
   const { self } = tracker;
@@ -85,7 +90,7 @@ export function placeMaster(
   const wanted = (): NodeId | null => {
     const { preferred } = master;
     if (preferred !== null && preferred !== self) return preferred;
-    return capacity.problem === null ? lessBusy() : master.successorOf(self);
+    return admission.takesAll(0) ? lessBusy() : (admission.substitutes(0).find(isFit) ?? null);
   };
   const look = (now: Millis, isFirst: boolean) => {
     const successor = wanted();

@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { PaxmeshError } from '../../src/engine/errors.js';
+import { Cluster } from '../sim/cluster.js';
+
+/** A portion of its last reserve is 16 KB. */
+const FULL = { total: 4 * 1024 * 1024, free: 0 };
+const EMPTY = { total: 1e9, free: 1e9 };
+const REFUSED = { code: 'store-unavailable', outcome: 'none' };
+const DELETE = { op: 'delete', key: 'absent' };
+
+function send(cluster: Cluster, id: string, machine: string, command: object) {
+  const bytes = Buffer.from(JSON.stringify(command));
+  return cluster.result(cluster.group(id).proposals.submit({ machine, encoding: 'json', bytes }));
+}
+
+/** Starts a cluster whose log begins with kept values, so that trimming frees nothing. */
+async function start(nodes = ['a', 'b', 'c']): Promise<Cluster> {
+  const cluster = await Cluster.start({ nodes });
+  for (const stream of ['audit', 'orders'])
+    await send(cluster, 'a', 'stream', { op: 'append', stream, value: 'x'.repeat(30_000) });
+  await cluster.run(100);
+  return cluster;
+}
+
+/** Repeats the call until it's refused for lack of space, and returns how often it was accepted. */
+async function untilRefused(call: () => Promise<unknown>): Promise<number> {
+  for (let count = 0; count < 300; count++) {
+    const error = await call().then(
+      () => null,
+      (failure: unknown) => failure,
+    );
+    if (error === null || (error instanceof PaxmeshError && error.code === 'key-not-found')) continue;
+    assert.ok(error instanceof PaxmeshError);
+    assert.deepEqual({ code: error.code, outcome: error.outcome }, REFUSED);
+    return count;
+  }
+  return assert.fail('nothing was refused');
+}
+
+async function useUp(cluster: Cluster, id: string, full = cluster.ids): Promise<void> {
+  for (const each of full) cluster.setSpace(each, FULL);
+  assert.ok((await untilRefused(() => send(cluster, id, 'kv', DELETE))) > 20, 'deletes work at first');
+}
+
+test('deletes leave the last reserve to the commands that end the shortage', async () => {
+  const cluster = await start();
+  await cluster.result(cluster.node('a').groups.add('old', { timeoutMs: 5000 }));
+  const { result } = await send(cluster, 'a', 'lock', { op: 'acquire', name: 'l', owner: 'me', ttlMs: 600_000 });
+  const renewal = { op: 'renew', name: 'l', fence: (result as { fence: number }).fence, ttlMs: 600_000 };
+  await cluster.join('d');
+  const [other = ''] = cluster.others.filter((id) => id !== 'd');
+  await useUp(cluster, other, ['a', 'b', 'c']);
+  for (const id of ['a', 'b', 'c']) await assert.rejects(send(cluster, id, 'lock', renewal), REFUSED);
+  await assert.rejects(cluster.result(cluster.node(other).groups.add('new', { timeoutMs: 5000 })), REFUSED);
+  await send(cluster, other, 'stream', { op: 'delete', stream: 'orders' });
+  await cluster.result(cluster.node(other).groups.remove('old', { timeoutMs: 5000 }));
+  await cluster.result(cluster.group(other).checkpoints.setRetention({ keepDays: 1 }));
+  await cluster.result(cluster.group(other).members.add({ id: 'd', url: 'http://d' }));
+});
+
+test('at the last reserve, the master keeps its lease and nothing is written, not even for timers', async () => {
+  const cluster = await start();
+  await send(cluster, 'a', 'kv', { op: 'put', key: 'session', value: 1, ttlMs: 20_000 });
+  await useUp(cluster, 'a');
+  await cluster.run(3000);
+  const { master } = cluster;
+  const { log } = cluster.group(master);
+  const { applied } = log;
+  await cluster.run(120_000);
+  assert.equal(log.applied, applied);
+  assert.ok(cluster.group(master).master.view().self);
+  for (const id of cluster.ids) cluster.setSpace(id, EMPTY);
+  await cluster.until('the log continues', () => log.applied > applied);
+});
+
+test('removals of streams leave space for a change of the retention, and even those end', async () => {
+  const cluster = await start(['a']);
+  await useUp(cluster, 'a');
+  await untilRefused(() => send(cluster, 'a', 'stream', { op: 'delete', stream: 'absent' }));
+  const change = () => cluster.result(cluster.group('a').checkpoints.setRetention({ keepDays: 1 }));
+  assert.ok((await untilRefused(change)) > 10);
+  cluster.kill('a');
+  await cluster.startNode('a');
+  await cluster.until('a is ready', () =>
+    cluster
+      .node('a')
+      .ready()
+      .every(({ ok }) => ok),
+  );
+  await change();
+});
+
+test('a voter at its last reserve stays behind while the others have space', async () => {
+  const cluster = await start();
+  const [full = ''] = cluster.others;
+  const { master } = cluster;
+  cluster.setSpace(full, FULL);
+  const before = cluster.group(full).log.applied;
+  for (let count = 0; count < 200; count++) await send(cluster, master, 'kv', { op: 'put', key: 'k', value: count });
+  await cluster.run(1000);
+  assert.ok(cluster.group(full).log.applied < before + 70);
+  await send(cluster, full, 'kv', { op: 'put', key: 'k', value: 'passed on' });
+  await cluster.result(cluster.group(master).checkpoints.setRetention({ keepDays: 1 }));
+  cluster.setSpace(full, EMPTY);
+  await cluster.until('it has caught up', () => cluster.group(full).log.applied > before + 200);
+});
+
+test('a node with space stops when a majority is at its last reserve, and continues when that has space', async () => {
+  const cluster = await start();
+  const { master, others } = cluster;
+  await useUp(cluster, master, others);
+  await cluster.result(cluster.group(master).checkpoints.setRetention({ keepDays: 1 }));
+  for (const id of others) cluster.setSpace(id, EMPTY);
+  await cluster.run(2000);
+  await send(cluster, master, 'kv', { op: 'put', key: 'k', value: 1 });
+});
+
+test('a batch of deletes that is larger than the free space does not block the log', async () => {
+  const cluster = await start();
+  for (const id of cluster.ids) cluster.setSpace(id, FULL);
+  const command = { machine: 'kv', encoding: 'json' as const, bytes: Buffer.from(JSON.stringify(DELETE)) };
+  const answers = await cluster.result(cluster.group('a').proposals.submitEach(Array(300).fill(command)));
+  assert.deepEqual([...new Set(answers.map((answer) => (answer as PaxmeshError).code))], ['key-not-found']);
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ keepDays: 1 }));
+});
