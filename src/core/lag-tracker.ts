@@ -64,6 +64,13 @@ export class LagTracker {
     this.#askAgainAt = now + LAG_BELIEF_MS;
   }
 
+  /** Like receivingCheckpoint, but only until the next call is due, because the page might be lost. */
+  receivingPage(now: Millis): void {
+    if (this.#claim === null) return;
+    this.#believeUntil = now + LAG_BELIEF_MS;
+    this.#askAgainAt = now + ASK_MS;
+  }
+
   /** Returns another peer to ask, because the last one has not answered. `pick` returns a random index below `count`. */
   tick(now: Millis, peers: readonly NodeId[], pick: (count: number) => number): NodeId | null {
     if (this.#claim === null) return null;

@@ -71,7 +71,7 @@ export interface Teach {
   readonly type: 'teach';
   /** The sender's own open instance. */
   readonly open: InstanceId;
-  /** Contiguous. */
+  /** Contiguous. Empty if the message only announces a large one. */
   readonly entries: readonly TaughtEntry[];
 }
 

@@ -74,6 +74,8 @@ export type Input =
     }
   /** Part of a checkpoint has arrived. */
   | { readonly type: 'receiving-checkpoint' }
+  /** A peer has announced entries, which are still on their way. */
+  | { readonly type: 'receiving-page' }
   /** `wakeAt` has passed. */
   | { readonly type: 'tick' };
 
@@ -233,6 +235,10 @@ export class Replica implements ProposerContext {
         break;
       case 'receiving-checkpoint':
         this.#lag.receivingCheckpoint(now);
+        break;
+      case 'receiving-page':
+        this.#lag.receivingPage(now);
+        this.#idleAskAt = now + IDLE_ASK_MS;
         break;
       case 'tick':
         this.#tick(now, out);

@@ -89,6 +89,9 @@ export const CACHE_SHARE = 1 / 32;
  * Instances between two checkpoints, or a quarter of those kept if that is less. Limits how much a start has to replay.
  */
 export const CHECKPOINT_INSTANCES = 25_000;
+/** A peer that lacks more gets a checkpoint if that is much shorter, and copies the older values after it can vote. */
+export const REPLAY_INSTANCES_MAX = 25_000;
+export const REPLAY_BYTES_MAX = 64 * MEGABYTE;
 /**
  * A checkpoint transfer ends after this long without a request, or after the maximum in any case, because it blocks
  * trimming.

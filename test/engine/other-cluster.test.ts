@@ -6,6 +6,7 @@ import { packBatch } from '../../src/state/format/batch.js';
 import { MemoryDisk, MemoryFiles } from '../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { loneNode } from './single-node.js';
+import { TestGroup } from './test-group.js';
 
 test('a node of another cluster is disconnected as soon as it reports its cluster', async (context) => {
   const parted: string[] = [];
@@ -32,6 +33,29 @@ test('a node of another cluster is disconnected as soon as it reports its cluste
   report('another');
   await new Promise((resolve) => setTimeout(resolve, 20));
   assert.deepEqual(parted, ['x']);
+});
+
+test('a node that replays the log from before a restore does not take its peers for another cluster', () => {
+  const group = new TestGroup();
+  const { applier, progress } = group.components;
+  const members = ['a', 'b'].map((id) => ({ id, url: `http://${id}`, role: 'voter', store: id }));
+  const bytes = Buffer.from(JSON.stringify({ op: 'found', gid: 'before', members }));
+  const id = { origin: 'a~', sequence: 0 };
+  const command = { id, machine: '$membership', encoding: 'json', bytes, key: null, ifMaster: null } as const;
+  const value = { id: 'v', bytes: packBatch([command]) };
+  group.components.logCache.begin(0, 0, 0);
+  applier.learn({ instance: 0, ballot: { round: 1, node: 'a' }, checksum: checksumOf(0, 0, value), value });
+  assert.equal(group.group.gid, 'before');
+  group.up.add('b');
+  const report = { lastChosen: 7, state: null, room: 0, missingBytes: 0, stateBytesMax: 1 } as const;
+  progress.heard({ id: 'b', store: 'b' }, { type: 'progress', gid: 'after', ...report });
+  assert.ok(group.up.has('b'));
+  group.sent.length = 0;
+  progress.report(0);
+  assert.deepEqual(
+    group.sent.map(({ message }) => message.type === 'progress' && message.gid),
+    [null],
+  );
 });
 
 test('a node that restarts right after the group was created knows its id', async (context) => {

@@ -126,9 +126,9 @@ const NAMES = new WeakMap<Membership, string>();
 function names(membership: Membership): string {
   let text = NAMES.get(membership);
   if (text === undefined) {
-    const name = ({ id, url, role, store, candidate, replaces, successor }: Member) => {
+    const name = ({ id, url, role, store, candidate, replaces, successor, isLeaving }: Member) => {
       const place = `${replaces ? ` for ${replaces}` : ''}${successor ? ` until ${successor}` : ''}`;
-      return `${id} ${url} ${role} ${store}${candidate ? ' candidate' : ''}${place}`;
+      return `${id} ${url} ${role} ${store}${candidate ? ' candidate' : ''}${isLeaving ? ' leaving' : ''}${place}`;
     };
     text = `${membership.voters ?? ''} ${membership.members.map(name).join(', ')}`;
     NAMES.set(membership, text);

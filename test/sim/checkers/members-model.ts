@@ -62,6 +62,7 @@ function changed(change: Change, { gid, version, members, voters = 3 }: Membersh
   if (change.op === 'readmit')
     return member.role === 'voter' && member.store !== store ? put({ ...member, store }) : null;
   const isLast = member.role === 'voter' && members.filter(({ role }) => role === 'voter').length === 1;
+  if (change.op === 'leave') return isLast || member.isLeaving ? null : put(leaving(member));
   if (change.op === 'remove') return isLast ? null : without(members, change.id);
   const url = (change['url'] as string | null) ?? member.url;
   const role = (change['role'] as Member['role'] | null) ?? wantedRole(member);
@@ -77,7 +78,13 @@ function added(change: Change, members: readonly Member[]): readonly Member[] | 
   if (members.some((each) => each.id === change.id || (each.url === url && each !== old))) return null;
   const joining = newMember(change.id, url, change['role'] as Member['role']);
   if (old === undefined) return [...members, joining];
-  return old.role === 'voter' ? [...members, { ...joining, replaces: old.id }] : [...without(members, old.id), joining];
+  if (old.role === 'voter') return [...members, { ...joining, replaces: old.id }];
+  if (old.url === url) return [...without(members, old.id), joining];
+  return [...members.map((each) => (each === old ? leaving(old) : each)), joining];
+}
+
+function leaving({ id, url }: Member): Member {
+  return { ...newMember(id, url, 'observer'), isLeaving: true };
 }
 
 /** A future voter begins as a learner. */

@@ -1,15 +1,27 @@
 // Sends past entries to peers that lag, one message for each request. The peer asks for the next entries when it has
-// the last ones on disk. When the log no longer goes back far enough, the peer is offered a checkpoint instead.
+// the last ones on disk. When the log no longer goes back far enough, or the peer lacks very much, it's offered a checkpoint instead.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { TEACH_BYTES_MAX, TEACH_ENTRIES_MAX } from '../../../core/limits.js';
+import type { TaughtEntry } from '../../../core/message.js';
+import { REPLAY_BYTES_MAX, REPLAY_INSTANCES_MAX } from '../../limits.js';
+import type { InstanceRange } from '../../log-store.js';
+import type { CheckpointLabel } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
+import type { Pings } from './pings.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'logCache' | 'loop' | 'replicated' | 'trace'>;
+type Uses = Pick<GroupComponents, 'clock' | 'logCache' | 'loop' | 'replicated' | 'trace'> & { readonly pings: Pings };
+
+/** A checkpoint only replaces a log that is this many times its size. */
+const SHORTER_FACTOR = 4;
+/** Sending a smaller page twice costs little more than preventing that. */
+const LARGE_BYTES = 8 * 1024;
 
 interface CheckpointSource {
-  /** Offers a checkpoint to a peer that can't get the entries below `before`. */
+  /** The preferred one first. */
+  readonly sendable: readonly CheckpointLabel[];
+  /** Offers a checkpoint in place of the entries below `before`. */
   offer(to: NodeId, before: InstanceId): void;
 }
 
@@ -24,6 +36,10 @@ export class CatchUpSender {
   readonly #values: KeptLog;
   /** Peers that are being served, with the instance that they have requested in the meantime. */
   readonly #busy = new Map<NodeId, InstanceId | null>();
+  /** The large page that is on its way to each peer. */
+  readonly #underWay = new Map<NodeId, InstanceRange>();
+  /** Peers that get the log however long it is, because they couldn't use a checkpoint. */
+  readonly #replaying = new Set<NodeId>();
   /**
    * Entries below this belong to the cluster that this one was recovered from. A peer that replayed them would adopt
    * that cluster's id, so it gets a checkpoint instead.
@@ -36,7 +52,17 @@ export class CatchUpSender {
     this.#values = values;
   }
 
+  checkpointFailed(peer: NodeId): void {
+    this.#replaying.add(peer);
+  }
+
+  disconnected(peer: NodeId): void {
+    this.#replaying.delete(peer);
+  }
+
   serve(to: NodeId, from: InstanceId): void {
+    const page = this.#underWay.get(to);
+    if (page !== undefined && page.first <= from && from < page.end) return;
     if (this.#busy.has(to)) {
       this.#busy.set(to, from);
       return;
@@ -49,6 +75,11 @@ export class CatchUpSender {
     try {
       let next: InstanceId | null = from;
       while (next !== null) {
+        const shortcut = this.#replaying.has(to) ? null : this.#shortcutFrom(next);
+        if (shortcut !== null) {
+          this.#checkpoints.offer(to, Math.max(shortcut.instance + 1, this.firstInstance));
+          return;
+        }
         // A checkpoint would replace the log of the peer, which may have values that this node is still copying.
         const read = await this.#values.read(next, TEACH_ENTRIES_MAX, TEACH_BYTES_MAX);
         const firstUseful = Math.max(this.firstInstance, this.#group.replicated.metadata.lostBefore);
@@ -57,7 +88,7 @@ export class CatchUpSender {
           return;
         }
         const entries = read.map(({ instance, ballot, value, checksum }) => ({ instance, ballot, value, checksum }));
-        this.#group.loop.send(to, { type: 'teach', open: this.#group.logCache.lastChosen + 1, entries });
+        await this.#teach(to, next, entries);
         const end: InstanceId = next + entries.length;
         next = this.#busy.get(to) ?? null;
         this.#busy.set(to, null);
@@ -71,5 +102,34 @@ export class CatchUpSender {
     } finally {
       this.#busy.delete(to);
     }
+  }
+
+  /** Returns a checkpoint that lets a peer vote much sooner than the log from this instance on, or null. */
+  #shortcutFrom(from: InstanceId): CheckpointLabel | null {
+    const { logCache, replicated } = this.#group;
+    const { marks } = replicated.metadata;
+    const bytes = marks.bytesFrom(from);
+    // A new server has no readers that would miss the skipped changes.
+    const bytesMax = from === 0 ? REPLAY_BYTES_MAX / 2 : REPLAY_BYTES_MAX;
+    if (logCache.lastChosen + 1 - from <= REPLAY_INSTANCES_MAX && bytes <= bytesMax) return null;
+    const [checkpoint] = this.#checkpoints.sendable;
+    if (checkpoint === undefined || checkpoint.instance < from) return null;
+    return SHORTER_FACTOR * checkpoint.bytes <= bytes - marks.bytesFrom(checkpoint.instance + 1) ? checkpoint : null;
+  }
+
+  async #teach(to: NodeId, first: InstanceId, entries: readonly TaughtEntry[]): Promise<void> {
+    const { clock, logCache, loop, pings } = this.#group;
+    const open = logCache.lastChosen + 1;
+    const isLarge = entries.reduce((bytes, { value }) => bytes + value.bytes.length, 0) >= LARGE_BYTES;
+    if (isLarge) {
+      // The announcement (awaited-page.ts) needs its own frame, or it would arrive with the page.
+      loop.send(to, { type: 'teach', open, entries: [] });
+      await new Promise<void>((resolve) => clock.defer(resolve));
+    }
+    loop.send(to, { type: 'teach', open, entries });
+    if (!isLarge) return;
+    const page = { first, end: first + entries.length };
+    this.#underWay.set(to, page);
+    void pings.roundTrip(to).then(() => this.#underWay.get(to) === page && this.#underWay.delete(to));
   }
 }

@@ -1,4 +1,4 @@
-// Copies a peer's checkpoint to this node's disk, when the peers have deleted the part of the log that this node needs.
+// Copies a peer's checkpoint to this node's disk, in place of a part of the log that is long or was deleted.
 // Requests a few blocks at a time and checks each one. A transfer without progress is cancelled, so that another peer
 // can be asked. After an unusable checkpoint, its peer is ignored for a time that doubles. This class does not install
 // the checkpoint.
@@ -9,9 +9,10 @@ import { BLOCK_BYTES } from '../../log-store.js';
 import type { Block, CheckpointLabel, CheckpointOffer } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
 import { blocksOf, type Checkpoint, isSame, newName } from '../log/checkpoint.js';
+import type { Pings } from './pings.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'clock' | 'id' | 'loop' | 'store' | 'trace'>;
+type Uses = Pick<GroupComponents, 'clock' | 'id' | 'loop' | 'store' | 'trace'> & { readonly pings: Pings };
 
 const WINDOW_BLOCKS = 8;
 const ASK_AGAIN_MS = 1000;
@@ -38,6 +39,8 @@ interface Transfer {
   /** Blocks that are being written to the store. */
   writing: number;
   progressAt: Millis;
+  /** Whether late blocks wait for a ping, which shows whether they are lost. */
+  isPinging: boolean;
 }
 
 /** A checkpoint that is complete on disk and is being installed. */
@@ -90,6 +93,7 @@ export class CheckpointReceiver {
       next: 0,
       writing: 0,
       progressAt: now,
+      isPinging: false,
     };
     loop.deadlines.set('checkpoint', now + ASK_AGAIN_MS);
     if (running !== null) this.#drop(running.name);
@@ -125,12 +129,17 @@ export class CheckpointReceiver {
       this.#giveUp(`${transfer.from} has sent no block for ${BLOCK_MS_MAX} ms`);
       return;
     }
-    for (const [index, askedAt] of transfer.asked) {
-      if (now < askedAt + ASK_AGAIN_MS) continue;
-      transfer.asked.delete(index);
-      transfer.missing.add(index);
-    }
+    const late = [...transfer.asked].filter(([, askedAt]) => now >= askedAt + ASK_AGAIN_MS).map(([index]) => index);
+    if (late.length > 0 && !transfer.isPinging) void this.#askAgain(transfer, late);
     this.#ask(transfer);
+  }
+
+  async #askAgain(transfer: Transfer, late: readonly number[]): Promise<void> {
+    transfer.isPinging = true;
+    await this.#group.pings.roundTrip(transfer.from);
+    transfer.isPinging = false;
+    for (const index of late) if (transfer.asked.delete(index)) transfer.missing.add(index);
+    if (this.#transfer === transfer) this.#ask(transfer);
   }
 
   /** Called when the checkpoint was installed, or is no longer needed. */
@@ -141,7 +150,9 @@ export class CheckpointReceiver {
 
   /** Called when the checkpoint could not be read or installed. */
   installFailed(): void {
-    if (this.#received !== null) this.#backOffFrom(this.#received.from);
+    if (this.#received === null) return;
+    this.#backOffFrom(this.#received.from);
+    this.#group.loop.send(this.#received.from, { type: 'checkpoint-failed' });
     this.#received = null;
   }
 
@@ -209,6 +220,7 @@ export class CheckpointReceiver {
     const transfer = this.#transfer;
     this.#transfer = null;
     if (transfer === null) return;
+    this.#group.loop.send(transfer.from, { type: 'checkpoint-failed' });
     this.#failed(reason);
     this.#drop(transfer.name);
   }

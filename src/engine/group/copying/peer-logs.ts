@@ -4,9 +4,10 @@ import { BLOCK_MS_MAX } from '../../limits.js';
 import type { LogReply } from '../../messages.js';
 import { poll } from '../../sleep.js';
 import type { GroupComponents } from '../group-components.js';
+import type { Pings } from './pings.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'clock' | 'firstNumber' | 'loop' | 'self' | 'tracker'>;
+type Uses = Pick<GroupComponents, 'clock' | 'firstNumber' | 'loop' | 'self' | 'tracker'> & { readonly pings: Pings };
 
 /** Requests that wait for a reply at the same time. */
 export const REQUESTS_MAX = 32;
@@ -34,9 +35,9 @@ export class PeerLogs {
     return [...ids.filter((id) => id === this.#source), ...ids.filter((id) => id !== this.#source)];
   }
 
-  /** Returns null if the peer is down, or does not reply in time. */
+  /** Returns null if the peer is down, or has not replied in time although its link is free. */
   async ask(peer: NodeId, from: InstanceId, limit: number): Promise<LogReply | null> {
-    const { clock, loop, tracker } = this.#group;
+    const { clock, loop, pings, tracker } = this.#group;
     const hasTurn = () => this.#requests.size < REQUESTS_MAX;
     if (!hasTurn()) await poll(clock, hasTurn, clock.now() + this.#patienceMs);
     if (!hasTurn() || !tracker.isLive(peer)) return null;
@@ -45,7 +46,8 @@ export class PeerLogs {
     const reply = await new Promise<LogReply | null>((end) => {
       const timer = clock.after(this.#patienceMs, () => {
         this.#patienceMs = Math.min(2 * (clock.now() - askedAt), BLOCK_MS_MAX);
-        end(null);
+        // The reply may be on its way.
+        void pings.roundTrip(peer).then(() => end(null));
       });
       this.#requests.set(id, {
         peer,

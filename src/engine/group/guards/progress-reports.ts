@@ -34,8 +34,18 @@ export class ProgressReports {
     this.#group.loop.deadlines.setBy('progress', isUrgent ? now : sharedMoment(now + REPORT_MS, REPORT_MS));
   }
 
+  /**
+   * The gid at the end of the log, or null while that isn't known. A restore or a recovery changes it, so a node that has no data
+   * yet, or replays its log, might only know a former one.
+   */
+  get #gid(): string | null {
+    const { loop, replicated } = this.#group;
+    return replicated.applied < 0 ? null : (loop.replica?.membership.gid ?? null);
+  }
+
   report(now: Millis): void {
-    const { gid, current } = this.#group.tracker;
+    const { current } = this.#group.tracker;
+    const gid = this.#gid;
     const state = this.#corruptionCheck.newest;
     const room = this.#group.capacity.roomFor(0);
     this.#reportedRoom = room;
@@ -49,9 +59,7 @@ export class ProgressReports {
   }
 
   heard({ id, store }: PeerHello, { gid, lastChosen, state, room, missingBytes, stateBytesMax }: Progress): void {
-    // A node without any data of an added group only knows the group's first gid, which `paxmesh recover` may have
-    // changed.
-    const own = this.#group.replicated.applied < 0 ? null : this.#group.tracker.gid;
+    const own = this.#gid;
     if (gid !== null && own !== null && gid !== own) {
       // The handshake could not detect this, because one of the two clusters did not exist yet.
       this.#group.trace({ name: 'other-cluster', level: 'warn', facts: { peer: id } });
