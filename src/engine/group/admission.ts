@@ -8,13 +8,16 @@ import type { ReplicatedState } from '../../state/replicated-state.js';
 import { STREAM } from '../../state/stream-values.js';
 import { PaxmeshError } from '../errors.js';
 import { SMALL_BYTES } from '../limits.js';
+import type { LogStore } from '../log-store.js';
 import type { GroupLoop } from '../loop/group-loop.js';
-import { ROOM, type Room } from '../loop/store-capacity.js';
-import type { GroupOptions } from './group-options.js';
+import { ROOM, type Room, type StoreCapacity } from '../loop/store-capacity.js';
 import type { PeerTracker } from './peers/peer-tracker.js';
 
 /** What this component uses. */
-interface Uses extends Pick<GroupOptions, 'capacity' | 'self' | 'store'> {
+interface Uses {
+  readonly capacity: StoreCapacity;
+  readonly self: NodeId;
+  readonly store: Pick<LogStore, 'space'>;
   readonly loop: GroupLoop;
   readonly replicated: ReplicatedState;
   readonly tracker: PeerTracker;
