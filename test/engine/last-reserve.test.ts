@@ -74,7 +74,7 @@ test('at the last reserve, the master keeps its lease and nothing is written, no
   await cluster.until('the log continues', () => log.applied > applied);
 });
 
-test('removals of streams leave space for a change of the retention, and even those end', async () => {
+test('removals of streams leave space for a change of the retention, and a restart only makes more for those', async () => {
   const cluster = await start(['a']);
   await useUp(cluster, 'a');
   await untilRefused(() => send(cluster, 'a', 'stream', { op: 'delete', stream: 'absent' }));
@@ -88,6 +88,7 @@ test('removals of streams leave space for a change of the retention, and even th
       .ready()
       .every(({ ok }) => ok),
   );
+  await assert.rejects(send(cluster, 'a', 'kv', DELETE), REFUSED);
   await change();
 });
 

@@ -31,15 +31,34 @@ const OPTIONAL_OPS: Readonly<Record<string, readonly string[]>> = {
   [MASTER]: ['prefer', 'set-lease'],
 };
 
+/** Variable with how much of the last reserve the node had spent at the group's last entry. */
+const SPENT_VARIABLE = 'spent';
+
 export class Admission {
   /** Whether this node has dropped a value since it learned the last one. */
   hasDropped = false;
   readonly #group: Uses;
   /** The last reports of the peers that don't have room for everything. */
   readonly #peers = new Map<NodeId, Room>();
+  #savedBytes = 0;
 
   constructor(group: Uses) {
     this.#group = group;
+  }
+
+  loaded(variables: ReadonlyMap<string, string>): void {
+    this.#savedBytes = JSON.parse(variables.get(SPENT_VARIABLE) ?? '{"bytes":0}').bytes;
+    this.#group.capacity.continueFrom(this.#savedBytes);
+  }
+
+  /** Called for each new entry. */
+  learned(valueBytes: number): void {
+    const { capacity, loop } = this.#group;
+    this.hasDropped = false;
+    capacity.wrote(valueBytes);
+    if (capacity.spentBytes === this.#savedBytes) return;
+    this.#savedBytes = capacity.spentBytes;
+    loop.writeVariable(SPENT_VARIABLE, { bytes: this.#savedBytes }, false);
   }
 
   heard(peer: NodeId, room: Room): void {

@@ -192,6 +192,15 @@ export class StoreCapacity {
     return ENDS.filter((end) => spent + bytes < end * this.#portionBytes).length;
   }
 
+  /** Called with what an earlier process had spent. Only deletes and renewals stay refused, so a restart never leaves the operator stuck. */
+  continueFrom(spentBytes: number): void {
+    this.#spentBytes = Math.max(this.#spentBytes, Math.min(spentBytes, ENDS[0] * this.#portionBytes));
+  }
+
+  get spentBytes(): number {
+    return this.#spentBytes;
+  }
+
   /** Called for each entry of any group. */
   wrote(valueBytes: number): void {
     if (this.#aboveLow > 0) {
