@@ -2,11 +2,12 @@
 import { once } from 'node:events';
 import { open as openFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
-import { type ArchiveHeader, checkDownload } from '../state/snapshot/archive.js';
+import { isPaxmeshError } from '../../packages/client/src/errors.js';
+import { type ArchiveSummary, checkDownload } from '../state/snapshot/archive.js';
 import { sync, syncDirectory } from '../store/segments/durable-directory.js';
-import { CLIENT_OPTIONS, parseCall } from './client.js';
+import { CLIENT_OPTIONS, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed, print } from './command.js';
-import { Progress, sizeOf } from './transfer.js';
+import { holeLine, Progress, sizeOf } from './transfer.js';
 
 /** A node says nothing while it prepares a large state. */
 const PREPARATION_MS = 60_000;
@@ -36,17 +37,19 @@ FILE, the name contains the current time.`,
     const progress = new Progress();
     const header = await save(open, file, progress).finally(() => progress.end());
     const groups = header.groups.map(({ group, gid, instanceId, chain }) => ({ group, gid, instanceId, chain }));
-    const { node, takenAt, missing } = header;
-    if (client.json) return print(JSON.stringify({ file, bytes: progress.bytes, node, takenAt, groups, missing }));
-    print(`${file}: ${sizeOf(progress.bytes)}, ${missing === undefined ? 'complete' : 'partial'}, from node ${node}`);
+    const { node, takenAt, missing, holes } = header;
+    if (client.json)
+      return print(JSON.stringify({ file, bytes: progress.bytes, node, takenAt, groups, missing, holes }));
+    const extent = missing !== undefined ? 'partial' : holes.length > 0 ? 'with holes' : 'complete';
+    print(`${file}: ${sizeOf(progress.bytes)}, ${extent}, from node ${node}`);
     for (const { group, gid, instanceId } of groups)
       print(`  group ${group}  gid ${gid ?? '-'}  through instance ${instanceId}`);
     for (const line of missingLines(header)) print(`  ${line}`);
   },
 };
 
-function missingLines({ missing = [] }: ArchiveHeader): readonly string[] {
-  return missing.map(({ group, reason }) => `group ${group}  MISSING: ${reason}`);
+function missingLines({ missing = [], holes }: ArchiveSummary): readonly string[] {
+  return [...missing.map(({ group, reason }) => `group ${group}  MISSING: ${reason}`), ...holes.map(holeLine)];
 }
 
 /** If the backup is incomplete, this fails after the last byte, so scripts must check the exit status. */
@@ -57,7 +60,7 @@ async function writeOut(open: Source): Promise<void> {
   for (const line of missingLines(header)) process.stderr.write(`${line}\n`);
 }
 
-async function save(open: Source, file: string, progress: Progress): Promise<ArchiveHeader> {
+async function save(open: Source, file: string, progress: Progress): Promise<ArchiveSummary> {
   // A backup replaces an older one, but must not replace a device such as /dev/null.
   const last = await stat(file).catch(() => null);
   if (last !== null && !last.isFile()) throw new CommandFailed(`${file} is not a regular file`);
@@ -88,7 +91,7 @@ async function save(open: Source, file: string, progress: Progress): Promise<Arc
  * Returns the header of a complete backup. Otherwise throws CommandFailed, with `note` at the end if a part has
  * arrived.
  */
-async function receive(open: Source, write: (piece: Uint8Array) => Promise<void>, note = ''): Promise<ArchiveHeader> {
+async function receive(open: Source, write: (piece: Uint8Array) => Promise<void>, note = ''): Promise<ArchiveSummary> {
   let isBegun = false;
   const written = (async function* () {
     for await (const piece of open()) {
@@ -97,7 +100,17 @@ async function receive(open: Source, write: (piece: Uint8Array) => Promise<void>
       yield piece;
     }
   })();
-  return checkDownload(written).catch((error: Error) => {
+  return checkDownload(written).catch(async (error: Error) => {
+    if (error instanceof NotServing) await throwIfRefused(open);
     throw isBegun ? new CommandFailed(`the backup is incomplete: ${error.message}${note}`) : error;
   });
+}
+
+/** A node can only end a failed backup by closing the connection. If it lacked an instance, it says so when it's asked again. */
+async function throwIfRefused(open: Source): Promise<void> {
+  try {
+    for await (const _ of open()) return;
+  } catch (error) {
+    if (isPaxmeshError((error as Error).cause, 'catching-up')) throw error;
+  }
 }

@@ -1,4 +1,7 @@
 // Shows the progress of backups and restores.
+import { describeRange } from '../engine/ranges.js';
+import type { ArchivedHole } from '../state/snapshot/archive.js';
+
 const PROGRESS_MS = 200;
 
 export async function* counted(stream: AsyncIterable<Uint8Array>, progress: Progress): AsyncGenerator<Uint8Array> {
@@ -30,4 +33,8 @@ export class Progress {
 
 export function sizeOf(bytes: number): string {
   return bytes < 1_000_000 ? `${bytes} bytes` : `${(bytes / 1_000_000).toFixed(1)} MB`;
+}
+
+export function holeLine({ group, first, next }: ArchivedHole): string {
+  return `group ${group}  HOLE: no member could read ${describeRange({ first, end: next })}`;
 }

@@ -16,7 +16,7 @@ import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { ballot, one, record } from '../../src/testing/conformance/log-store-world.js';
 import { scratchDirectory } from '../scratch.js';
 import { acknowledgedBeforeKill } from './committing-child.js';
-import { framesOf } from './segment-files.js';
+import { change, findItem, framesOf } from './segment-files.js';
 
 // Tests that are declared after an await would belong to no file.
 const root = scratchDirectory();
@@ -141,6 +141,24 @@ describe('segments: space', () => {
     const bytes = [...disk.files.values()].reduce((sum, { size }) => sum + size, 0);
     assert.ok(bytes < 4 * segmentBytes, `the files have ${bytes} bytes`);
     assert.equal((await store.read('small', 0, 1000, 1e9)).length, 300);
+    await store.close();
+  });
+
+  test('a record that cannot be read keeps its segment until it can be copied', async () => {
+    const disk = new MemoryDisk();
+    const store = new SegmentStore(disk, { segmentBytes });
+    await store.open();
+    for (let instance = 0; instance < 100; instance++) {
+      await store.commit([...one('kept', record(instance, 'old')), ...one('busy', record(instance, value))]);
+    }
+    const item = await findItem(disk, ({ group, instance }) => group === 'kept' && instance === 1);
+    const { path, start } = item ?? assert.fail();
+    const flip = () => change(disk, path, start, 1, (byte) => byte ^ 1);
+    await flip();
+    await store.trim('busy', 98);
+    assert.deepEqual([disk.files.has(path), disk.files.has(segmentFile(2))], [true, false]);
+    await flip();
+    assert.equal((await store.read('kept', 0, 1000, 1e9)).length, 100);
     await store.close();
   });
 

@@ -21,6 +21,7 @@ export const CODES = {
   cancelled: [409, 'none', false],
   'key-released': [409, 'unknown', false],
   'instance-trimmed': [410, 'none', false],
+  'instance-lost': [410, 'none', false],
   'result-not-kept': [410, 'committed', false],
   'precondition-failed': [412, 'none', false],
   'value-too-large': [413, 'none', false],

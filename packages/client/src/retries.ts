@@ -69,7 +69,7 @@ export class Retries {
 
   /** Called after `failed` if a whole call has failed. Throws the error that ends the loop, if there is one. */
   check(error: unknown): void {
-    if (!isPaxmeshError(error) || isPaxmeshError(error, 'aborted', 'instance-trimmed')) throw error;
+    if (!isPaxmeshError(error) || isPaxmeshError(error, 'aborted', 'instance-trimmed', 'instance-lost')) throw error;
     const { hasAnswered, firstMs } = this.#options;
     if (isRefusal(error)) {
       if (!this.#hasBegun) throw error;

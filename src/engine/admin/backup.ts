@@ -10,7 +10,7 @@ import {
   writeArchive,
 } from '../../state/snapshot/archive.js';
 import { type GroupList, MAIN } from '../../state/system/groups.js';
-import { isErrorCode, PaxmeshError, StoreUnusable, storeUnavailable } from '../errors.js';
+import { InstanceLost, isErrorCode, lossOf, PaxmeshError, StoreUnusable, storeUnavailable } from '../errors.js';
 import type { Carriers } from '../fleet/carriers.js';
 import type { Group } from '../group/group.js';
 import { formatChecksum } from '../group/log/checksum.js';
@@ -193,10 +193,13 @@ async function capture(name: string, uses: BackupUses): Promise<Captured & Pick<
   const { budget } = uses;
   // A node that lags must not return an old state.
   await machines.barrier();
-  // Fails now rather than in the middle of the stream if only members that are down have the oldest values.
-  await values.read(values.firstToSave, 1, 1).catch((error: unknown) => {
-    throw error instanceof StoreUnusable ? storeUnavailable(error) : error;
-  });
+  // Fails now rather than in the middle of the stream if only members that are down might have what this node knows it lacks.
+  const { firstToSave, unreadable } = values;
+  for (const from of [firstToSave, ...unreadable.map(({ first }) => Math.max(first, firstToSave))]) {
+    await values.read(from, 1, 1).catch((error: unknown) => {
+      lossOf(error instanceof StoreUnusable ? storeUnavailable(error) : error);
+    });
+  }
   const { machineWithoutSnapshot, membership, applied, commandNames, stateBytes } = replicated;
   if (machineWithoutSnapshot !== null) {
     throw new PaxmeshError('command-rejected', `machine ${machineWithoutSnapshot} does not support snapshots`);
@@ -213,7 +216,7 @@ async function capture(name: string, uses: BackupUses): Promise<Captured & Pick<
 }
 
 /**
- * Returns the instances `from` to `through`. Begins later when the oldest ones are trimmed by the retention before they
+ * Returns the instances `from` to `through`, with their holes. Begins later when the oldest ones are trimmed by the retention before they
  * are read. Throws instance-trimmed when any others are gone.
  */
 async function* keptValues(
@@ -225,7 +228,15 @@ async function* keptValues(
   let next = from;
   let hasBegun = false;
   while (next <= through) {
-    const entries = await log.read(next, through - next + 1, PAGE_BYTES);
+    const entries = await log.read(next, through - next + 1, PAGE_BYTES).catch(lossOf);
+    if (entries instanceof InstanceLost) {
+      const { numbers, ids } = entries;
+      const count = Math.min(numbers.end, through + 1) - next;
+      yield { group, from: next, values: [], hole: { count, first: ids.first, next: ids.end } };
+      hasBegun = true;
+      next += count;
+      continue;
+    }
     if (entries.length === 0) {
       const { firstKept } = log;
       if (hasBegun) {

@@ -48,7 +48,7 @@ const STATUS_WORDS: Readonly<Record<number, string>> = {
   400: 'Invalid body, parameter or header',
   404: 'Not found',
   409: 'Conflicts with the current state',
-  410: 'Trimmed from the log',
+  410: 'Trimmed from the log, or lost',
   412: 'A precondition failed',
   413: 'Larger than this node accepts',
   415: 'Unsupported `Content-Type` or `Content-Encoding`',

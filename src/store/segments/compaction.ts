@@ -98,6 +98,8 @@ export class Compaction {
     const { segments, writer } = this.#log;
     // Later segments hold the copies of this pass. Large records may need as many segments as before, so it would never end.
     const lastNumber = segments.at(-1)?.number ?? 0;
+    /** These stay until their damaged records are trimmed or repaired, because the disk might return them after all. */
+    const damaged = new Set<Segment>();
     for (;;) {
       await writer.saved;
       const unneeded = this.#findUnneeded();
@@ -105,11 +107,12 @@ export class Compaction {
         await this.#remove(unneeded);
         continue;
       }
-      const [oldest] = segments;
+      const oldest = segments.slice(0, -SEGMENTS_KEPT).find((segment) => !damaged.has(segment));
       if (oldest === undefined || oldest.number > lastNumber || !this.#isWasteful()) return;
       if (!(await this.#hasRoomFor(this.#keptBytes(oldest)))) return;
       await this.#copyRecordsOf(oldest);
-      await this.#remove(oldest);
+      if (this.#neededIn(oldest).next().done === true) await this.#remove(oldest);
+      else damaged.add(oldest);
     }
   }
 
@@ -148,7 +151,7 @@ export class Compaction {
     return quota.isReached && copiedBytes <= QUOTA_COPY_SHARE * free;
   }
 
-  /** Copies the records that only this segment has. Leaves out damaged ones: the log then has a gap, which is reported. */
+  /** Copies the records that only this segment has. Leaves out damaged ones. */
   async #copyRecordsOf(segment: Segment): Promise<void> {
     let portion: CopiedRecord[] = [];
     let bytes = 0;

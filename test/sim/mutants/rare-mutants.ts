@@ -178,6 +178,36 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a replaced server stays an observer while another group needs its vote',
   ),
   scripted(
+    'a record that no member can read ends the log before it',
+    { 'loss-deletes-nothing': after('if (own.lacks !== null && lacking.size > 0) this.forgetBelow(end);') },
+    'test/engine/holes.test.ts',
+    'a record that is damaged on all members costs only that instance, and a new node copies the rest',
+  ),
+  scripted(
+    'a hole is as long as what this node lacks',
+    { 'hole-is-what-all-lack': [', ...lacking.values()', ''] },
+    'test/engine/holes.test.ts',
+    'a hole only has the instances that every member lacks',
+  ),
+  scripted(
+    'a vote that was not chosen is read in a hole',
+    { 'holes-are-not-read': ['countBeforeHole(this.#holes, from, limit)', 'limit'] },
+    'test/engine/holes.test.ts',
+    'a hole does not bring back a vote that was not chosen',
+  ),
+  scripted(
+    'a hole stays although a member has its values again',
+    { 'holes-are-filled': instead('return false;') },
+    'test/engine/holes.test.ts',
+    'a lost instance is readable again when a member has it, and every node stores it',
+  ),
+  scripted(
+    'compaction deletes a record that it cannot read',
+    { 'damaged-records-stay': instead('await this.#remove(oldest);') },
+    'test/store/segment-store.test.ts',
+    'a record that cannot be read keeps its segment until it can be copied',
+  ),
+  scripted(
     'a node votes before its peers have said what they know about its store',
     { 'peers-report-first': always },
     'test/engine/old-copy.test.ts',

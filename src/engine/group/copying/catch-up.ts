@@ -72,8 +72,8 @@ export class CatchUpSender {
   }
 
   async #send(to: NodeId, from: InstanceId): Promise<void> {
+    let next: InstanceId | null = from;
     try {
-      let next: InstanceId | null = from;
       while (next !== null) {
         const shortcut = this.#replaying.has(to) ? null : this.#shortcutFrom(next);
         if (shortcut !== null) {
@@ -82,9 +82,8 @@ export class CatchUpSender {
         }
         // A checkpoint would replace the log of the peer, which may have values that this node is still copying.
         const read = await this.#values.read(next, TEACH_ENTRIES_MAX, TEACH_BYTES_MAX);
-        const firstUseful = Math.max(this.firstInstance, this.#group.replicated.metadata.lostBefore);
-        if (next < Math.max(this.#values.firstKept, firstUseful)) {
-          this.#checkpoints.offer(to, firstUseful);
+        if (next < Math.max(this.#values.firstKept, this.firstInstance)) {
+          this.#checkpoints.offer(to, this.firstInstance);
           return;
         }
         const entries = read.map(({ instance, ballot, value, checksum }) => ({ instance, ballot, value, checksum }));
@@ -96,9 +95,9 @@ export class CatchUpSender {
         if (next !== null && next < end) next = null;
       }
     } catch (error) {
-      // The log may have a gap below the checkpoint, which makes up for it.
+      // The peer must not skip an instance that can't be read, so it needs a checkpoint that includes it.
       this.#group.trace({ name: 'teach-failed', level: 'warn', facts: { reason: String(error) } });
-      this.#checkpoints.offer(to, this.firstInstance);
+      this.#checkpoints.offer(to, Math.max(this.firstInstance, (next ?? from) + 1));
     } finally {
       this.#busy.delete(to);
     }

@@ -4,11 +4,13 @@ import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { isLeaving, type Membership, memberOf, quorumOf, votersOf } from '../../../core/membership.js';
 import { clipRanges, type InstanceRange } from '../../log-store.js';
 import type { StoredReport, StoredRequest } from '../../messages.js';
+import { without } from '../../ranges.js';
 import type { ReadyCheck } from '../../views.js';
 import type { GroupComponents } from '../group-components.js';
 import type { GroupHealth } from '../guards/group-health.js';
 import type { DetachedLog } from './detached-log.js';
 import type { KeptValues } from './kept-values.js';
+import type { LogCopier } from './log-copier.js';
 
 /** What this component uses. */
 type Uses = Pick<
@@ -43,6 +45,7 @@ export class Copies {
   readonly #group: Uses;
   readonly #health: GroupHealth;
   readonly #values: KeptValues;
+  readonly #copier: LogCopier;
   readonly #detached: DetachedLog;
   readonly #startedAt: Millis;
   /** The last report of each other member. */
@@ -52,10 +55,11 @@ export class Copies {
   #askAt: Millis = 0;
   #hasBeenReady = false;
 
-  constructor(group: Uses, health: GroupHealth, values: KeptValues, detached: DetachedLog) {
+  constructor(group: Uses, health: GroupHealth, values: KeptValues, copier: LogCopier, detached: DetachedLog) {
     this.#group = group;
     this.#health = health;
     this.#values = values;
+    this.#copier = copier;
     this.#detached = detached;
     this.#startedAt = group.clock.now();
     this.#nextId = group.firstNumber;
@@ -76,7 +80,7 @@ export class Copies {
   asked(peer: NodeId, { id, found }: StoredRequest): void {
     const { loop, self } = this.#group;
     if (loop.replica === null || this.#health.isCorrupt) return;
-    this.#values.fill(found);
+    if (found.length > 0) this.#copier.retry();
     const report = this.#own;
     // The peer may delete its copy on this word, so what it has said before must not count here.
     if (keepsCopy(report)) this.#decisions.delete(self);
@@ -92,7 +96,7 @@ export class Copies {
     this.#reports.set(peer, { ...report, expiresAt: clock.now() + RECENT_MS });
     for (const known of [this.#reports, this.#decisions])
       for (const id of known.keys()) if (id !== self && memberOf(tracker.current, id) === undefined) known.delete(id);
-    this.#values.fill(common(this.#values.lost, readableIn([report])));
+    if (common(this.#values.unreadable, readableIn([report])).length > 0) this.#copier.retry();
   }
 
   #ask(peers: readonly NodeId[]): void {
@@ -115,7 +119,7 @@ export class Copies {
     return {
       firstValue: Math.min(this.#values.firstValue, replicated.applied + 1),
       stored: clipRanges([...this.#detached.ranges, { first: logCache.firstInStore, end }], { first: 0, end: NONE }),
-      lost: this.#values.lost,
+      lost: this.#values.unreadable,
       isShort: capacity.isShort,
       isLeaving: this.#isLeaving(self),
     };
@@ -245,12 +249,4 @@ function readableIn(reports: readonly Report[]): Ranges {
 
 function common(ranges: Ranges, others: Ranges): Ranges {
   return without(ranges, without(ranges, others));
-}
-
-function without(ranges: Ranges, others: Ranges): Ranges {
-  const outside = (rest: Ranges, { first, end }: InstanceRange) => [
-    ...clipRanges(rest, { first: 0, end: first }),
-    ...clipRanges(rest, { first: end, end: NONE }),
-  ];
-  return others.reduce(outside, ranges);
 }

@@ -3,13 +3,12 @@
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
 import { clipRanges, type InstanceRange, type StoredGroup } from '../../log-store.js';
+import { END_OF_LOG, rangeAt } from '../../ranges.js';
 import type { GroupComponents } from '../group-components.js';
 import { entriesOf } from '../log/log-cache.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'id' | 'logCache' | 'loop' | 'replicated' | 'store'>;
-
-const END_OF_LOG = Number.POSITIVE_INFINITY;
+type Uses = Pick<GroupComponents, 'id' | 'logCache' | 'loop' | 'store'>;
 
 export class DetachedLog {
   readonly #group: Uses;
@@ -53,29 +52,13 @@ export class DetachedLog {
     this.#stored = clipRanges(this.#stored, { first: instance, end: END_OF_LOG });
   }
 
-  rangeAt(instance: InstanceId): InstanceRange | undefined {
-    return this.ranges.find(({ first, end }) => first <= instance && instance < end);
-  }
-
-  /** Returns where the oldest range that ends after this instance begins, or else where the log does. */
-  firstStoredFor(instance: InstanceId): InstanceId {
-    return this.ranges.find(({ end }) => instance < end)?.first ?? this.#group.logCache.firstKept;
-  }
-
-  /** Estimates the size of the detached entries from this instance on. */
-  bytesFrom(instance: InstanceId): number {
-    const { marks } = this.#group.replicated.metadata;
-    const ranges = clipRanges(this.ranges, { first: instance, end: END_OF_LOG });
-    return ranges.reduce((sum, { first, end }) => sum + marks.bytesFrom(first) - marks.bytesFrom(end), 0);
-  }
-
   /** Like LogCache.read. Returns nothing if `from` isn't detached. */
   async read(from: InstanceId, limit: number, bytesMax: number): Promise<readonly Entry[]> {
     const { id, store } = this.#group;
-    const range = this.rangeAt(from);
+    const range = rangeAt(this.ranges, from);
     if (range === undefined || limit <= 0) return [];
     await this.#written;
     const records = await store.read(id, from, Math.min(limit, range.end - from), bytesMax);
-    return this.rangeAt(from) === undefined ? [] : entriesOf(records, id, from);
+    return rangeAt(this.ranges, from) === undefined ? [] : entriesOf(records, id, from);
   }
 }

@@ -1,0 +1,96 @@
+// Flips one bit in the files of a real node, and checks what its users and its operator see.
+// only in test:all
+import assert from 'node:assert/strict';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { Paxmesh } from '../../packages/client/src/index.js';
+import { Cluster } from './cluster.js';
+import { paxmesh as run } from './command.js';
+import { keeper } from './keeper.js';
+
+const keep = keeper(after);
+
+/** Replaces a text in all segments of a store with another one of the same length. */
+async function replaceIn(directory: string, text: string, other: string): Promise<void> {
+  for (const name of (await readdir(directory)).filter((each) => each.endsWith('.segment'))) {
+    const bytes = await readFile(join(directory, name));
+    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at)) bytes.write(other, at);
+    await writeFile(join(directory, name), bytes);
+  }
+}
+
+test('one bad bit costs one value, in reads, feeds, backups and restores, until it is repaired', async () => {
+  const cluster = keep(await Cluster.start({ nodes: 1 }));
+  const node = cluster.node('a');
+  const store = join(cluster.directory, 'a');
+  const client = keep(new Paxmesh({ urls: cluster.urls }));
+  const stream = client.stream('account');
+  const cli = (...args: string[]) => run(args, { env: { PAXMESH_URL: node.url }, cwd: cluster.directory });
+  const restart = async (change = async () => {}) => {
+    await node.stop();
+    await change();
+    node.start();
+    await node.untilReady();
+  };
+  for (const value of ['one', 'two', 'fragile-0', 'four']) await stream.append(value);
+  const hole = (await stream.read({ from: 3 })).values[0]?.instanceId ?? 0;
+  await fetch(`${node.url}/v1/groups/main/checkpoints`, { method: 'POST' });
+  await restart();
+  await restart(() => replaceIn(store, 'fragile-0', 'fragile-1'));
+
+  const facts = { requested: hole, next: hole + 1 };
+  const answer = await fetch(`${node.url}/v1/groups/main/instances/${hole}`);
+  const { code, next } = (await answer.json()) as Record<string, unknown>;
+  assert.deepEqual([answer.status, code, next], [410, 'instance-lost', hole + 1]);
+  await assert.rejects(stream.read(), { code: 'instance-lost', message: /revision 3 of account is lost/ });
+  const followed: unknown[] = [];
+  const follow = async () => {
+    for await (const { values } of client.follow({ from: 'earliest' })) followed.push(values[0]?.value);
+  };
+  await assert.rejects(follow(), { code: 'instance-lost', facts });
+  const watch = async () => {
+    for await (const { value } of stream.watch()) followed.push(value);
+  };
+  await assert.rejects(watch(), { code: 'instance-lost' });
+  assert.deepEqual(followed, ['one', 'two', 'one', 'two']);
+  assert.equal((await stream.read({ from: 4 })).values[0]?.value, 'four');
+  assert.match((await cli('feed', '--from', '0')).stderr, RegExp(`instance ${hole}; .* --from ${hole + 1}`));
+  assert.match((await cli('status')).stdout, RegExp(`values-lost: no member can read instance ${hole};`));
+
+  const line = RegExp(`group main  HOLE: no member could read instance ${hole}\n`);
+  const backup = await cli('backup', 'nightly');
+  assert.equal(backup.status, 0, backup.stderr);
+  assert.match(backup.stdout, line);
+  const restored = ['--node', 'a', '--store', 'embedded:restored'];
+  assert.match((await cli('restore', 'nightly', ...restored)).stdout, line);
+  const check = await cli('inspect', '--check', ...restored);
+  assert.equal(check.status, 0, check.stdout);
+
+  await restart(() => replaceIn(store, 'fragile-1', 'fragile-0'));
+  assert.equal((await stream.read()).values.length, 4);
+  assert.match((await cli('backup', 'nightly')).stdout, /complete/);
+});
+
+test('a backup says why it fails while a member that is down might have a damaged value', async () => {
+  const cluster = keep(await Cluster.start());
+  const client = keep(new Paxmesh({ urls: cluster.urls }));
+  for (const value of ['one', 'fragile-0', 'three']) await client.stream('account').append(value);
+  for (const node of cluster.nodes) {
+    await keep(new Paxmesh({ urls: [node.url] }))
+      .stream('account')
+      .read();
+    await fetch(`${node.url}/v1/groups/main/checkpoints`, { method: 'POST' });
+  }
+  await cluster.killAll();
+  const damaged = cluster.others(cluster.node('c'));
+  for (const node of damaged) {
+    await replaceIn(join(cluster.directory, node.id), 'fragile-0', 'fragile-1');
+    node.start();
+  }
+  for (const node of damaged) await node.untilReady();
+  const env = { PAXMESH_URL: cluster.node('a').url };
+  const { status, stderr } = await run(['backup', 'nightly'], { env, cwd: cluster.directory });
+  assert.equal(status, 1);
+  assert.match(stderr, /does not have instance \d+, and no member has sent it; start those that are down/);
+});

@@ -1,0 +1,212 @@
+// An instance that no member can read is a hole, and everything around it stays readable.
+// only in test:all
+import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
+import { test } from 'node:test';
+import type { InstanceId, NodeId } from '../../src/core/ids.js';
+import { damageOf } from '../../src/engine/offline/check-store.js';
+import { pageOf } from '../../src/features/streams/reading.js';
+import type { Stream } from '../../src/features/streams/streams.js';
+import { checkArchive } from '../../src/state/snapshot/archive.js';
+import { jsonDraft } from '../../src/state/state-machine.js';
+import { STREAM } from '../../src/state/stream-values.js';
+import { Cluster } from '../sim/cluster.js';
+import { backupOf, damage, hasEntries, isReady, post, renew, trimmed, valuesAt } from './kept-log.js';
+
+/** Returns the code of the error that a read of this instance gets, or `found`. */
+async function answerFor(cluster: Cluster, id: NodeId, instance: InstanceId): Promise<string> {
+  const [answer] = await cluster.answers([cluster.group(id).log.instance(instance)]);
+  return answer?.status === 'rejected' ? answer.reason.code : 'found';
+}
+
+async function mustHaveHole(cluster: Cluster, instance: InstanceId): Promise<void> {
+  for (const id of cluster.ids) {
+    const answers: string[] = [];
+    for (const offset of [0, -3, -1, 1]) answers.push(await answerFor(cluster, id, instance + offset));
+    assert.deepEqual(answers, ['instance-lost', 'found', 'found', 'found'], id);
+  }
+}
+
+const warningsOf = (cluster: Cluster, id: NodeId) => cluster.group(id).status().store.warnings.join();
+
+test('a damaged record is not lost while a member that is down might have it, and a read repairs it', async () => {
+  const { cluster, first } = await trimmed();
+  await damage(cluster, ['a', 'b'], first + 5);
+  cluster.kill('c');
+  assert.equal(await answerFor(cluster, 'a', first + 5), 'catching-up');
+  await assert.rejects(backupOf(cluster, 'a'), { code: 'catching-up' });
+  await cluster.startNode('c');
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  for (const id of cluster.ids) assert.deepEqual(await valuesAt(cluster, id, first + 5), ['log']);
+  await cluster.run(500);
+  for (const id of ['a', 'c']) cluster.kill(id);
+  assert.equal(await answerFor(cluster, 'b', first + 5), 'found');
+});
+
+test('a record that is damaged on all members costs only that instance, and a new node copies the rest', async () => {
+  const { cluster, first } = await trimmed();
+  await damage(cluster, ['a', 'b'], first + 5);
+  await renew(cluster, 'c');
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  await mustHaveHole(cluster, first + 5);
+  assert.ok(cluster.disk('c').record(first + 4));
+  for (const id of cluster.ids) assert.match(warningsOf(cluster, id), RegExp(`values-lost: .* instance ${first + 5};`));
+  cluster.kill('c');
+  const store = cluster.storeOf('c');
+  await store.inspect();
+  assert.deepEqual(await damageOf(store, 'main'), []);
+  await store.close();
+  await cluster.startNode('c');
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  await mustHaveHole(cluster, first + 5);
+});
+
+test('a lost instance is readable again when a member has it, and every node stores it', async () => {
+  const { cluster, first } = await trimmed();
+  await damage(cluster, ['a', 'b'], first + 5);
+  await renew(cluster, 'c');
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  await mustHaveHole(cluster, first + 5);
+  // This flips the bit back.
+  await cluster.damageRecord('a', first + 5);
+  assert.equal(await answerFor(cluster, 'c', first + 5), 'found');
+  // b doesn't need a reader to find out.
+  await cluster.run(61_000);
+  for (const id of cluster.ids) cluster.kill(id);
+  for (const id of ['b', 'c']) {
+    await cluster.startNode(id);
+    assert.equal(await answerFor(cluster, id, first + 5), 'found', id);
+    assert.doesNotMatch(warningsOf(cluster, id), /values-lost/);
+    cluster.kill(id);
+  }
+});
+
+test('a new node copies the values before a damaged record while a member that might have it is down', async () => {
+  const { cluster, first } = await trimmed();
+  await damage(cluster, ['a'], first + 5);
+  cluster.isLost = hasEntries;
+  await renew(cluster, 'c');
+  cluster.kill('b');
+  cluster.isLost = () => false;
+  await cluster.until('c has the older values', () => cluster.disk('c').record(first) !== undefined);
+  assert.equal(await answerFor(cluster, 'c', first + 5), 'catching-up');
+  assert.doesNotMatch(warningsOf(cluster, 'c'), /values-lost/);
+  await cluster.startNode('b');
+  await cluster.until('c has filled the hole', () => cluster.disk('c').record(first + 5) !== undefined);
+});
+
+test('a hole only has the instances that every member lacks', async () => {
+  const { cluster, first } = await trimmed({ nodes: ['a', 'b'] });
+  for (const offset of [5, 6, 7]) await damage(cluster, ['a'], first + offset);
+  for (const offset of [4, 5, 6]) await damage(cluster, ['b'], first + offset);
+  const subscription = cluster.group('a').log.subscribe({ from: first + 3 });
+  const events = [...(await cluster.result(subscription.next(0))), ...(await cluster.result(subscription.next(0)))];
+  assert.deepEqual(
+    events.map((event) => (event.type === 'gap' ? [event.requested, event.firstKept, event.lost] : event.type)),
+    ['commit', 'commit', [first + 5, first + 7, true]],
+  );
+  assert.equal(await answerFor(cluster, 'a', first + 7), 'found');
+});
+
+test('a hole does not bring back a vote that was not chosen', async () => {
+  const { cluster } = await trimmed();
+  const master = cluster.master;
+  const [other = '', third = ''] = cluster.others;
+  cluster.isLost = ({ from }) => from === master;
+  void cluster
+    .answers([cluster.group(master).proposals.submit({ machine: 'log', ...jsonDraft('not chosen') })])
+    .catch(String);
+  const hole = cluster.group(master).log.lastChosen + 1;
+  await cluster.until('it has voted', () => cluster.disk(master).record(hole) !== undefined);
+  cluster.kill(master);
+  cluster.isLost = () => false;
+  await post(cluster, 5, other);
+  await cluster.run(100);
+  for (const id of [other, third]) await cluster.result(cluster.group(id).checkpoints.take());
+  await damage(cluster, [other, third], hole);
+  await cluster.startNode(master);
+  await cluster.until(
+    'it has joined the old part of its log',
+    () => cluster.disk(master).checkpoint > hole && cluster.disk(master).first < hole,
+  );
+  await cluster.run(100);
+  await mustHaveHole(cluster, hole);
+});
+
+test('a node does not replay a log with a hole when its checkpoint is damaged', async () => {
+  const cluster = await Cluster.start();
+  const [, , , , hole = 0] = await post(cluster, 8);
+  await cluster.run(100);
+  for (const id of cluster.ids) await cluster.result(cluster.group(id).checkpoints.take());
+  await damage(cluster, ['a', 'b'], hole);
+  await renew(cluster, 'c');
+  await cluster.until('c has the whole log', () => cluster.disk('c').first === 0);
+  cluster.kill('c');
+  cluster.damageCheckpoints('c');
+  await cluster.startNode('c');
+  assert.ok(cluster.group('c').log.applied < hole);
+  await cluster.until('c has the state', () => cluster.group('c').log.applied >= cluster.group('a').log.applied);
+  await mustHaveHole(cluster, hole);
+});
+
+test('a backup lists its holes, and a restore passes them', async () => {
+  const { cluster, first } = await trimmed();
+  for (const offset of [5, 20, 21]) await damage(cluster, cluster.ids, first + offset);
+  let backup = await backupOf(cluster);
+  await mustHaveHole(cluster, first + 5);
+  for (const seed of [2, 3]) {
+    assert.deepEqual((await checkArchive(Readable.from([backup]))).holes, [
+      { group: 'main', first: first + 5, next: first + 6 },
+      { group: 'main', first: first + 20, next: first + 22 },
+    ]);
+    const restored = await Cluster.start({ backup, seed });
+    await restored.until('all are ready', () => restored.ids.every((id) => isReady(restored, id)));
+    await mustHaveHole(restored, first + 5);
+    backup = await backupOf(restored);
+  }
+});
+
+test('a search by time passes a hole, unless the time might be in it', async () => {
+  const cluster = await Cluster.start({ nodes: ['a'] });
+  const ids: InstanceId[] = [];
+  const times: number[] = [];
+  while (ids.length < 6) {
+    await cluster.run(10);
+    const [id = 0] = await post(cluster, 1);
+    ids.push(id);
+    times.push(Date.parse((await cluster.group('a').log.instance(id)).time ?? ''));
+  }
+  await cluster.result(cluster.group('a').checkpoints.take());
+  await damage(cluster, ['a'], ids[2] ?? 0);
+  const found: InstanceId[] = [];
+  for (const time of times) found.push(await cluster.result(cluster.group('a').log.firstAt(time)));
+  assert.deepEqual(found, ids);
+});
+
+test('a stream only lacks its lost values, even if they had the instances of the others', async () => {
+  const cluster = await Cluster.start({ nodes: ['a'] });
+  const instances = [0];
+  for (let value = 1; value <= 300; value++) {
+    const append = { machine: STREAM, ...jsonDraft({ op: 'append', stream: 's', encoding: 'json', value }) };
+    instances.push((await cluster.result(cluster.group('a').proposals.submit(append))).instanceId);
+  }
+  await post(cluster, 1);
+  await cluster.result(cluster.group('a').checkpoints.take());
+  const lost = [7, 32, 100, 256, 272, 299];
+  for (const revision of lost) await damage(cluster, ['a'], instances[revision] ?? 0);
+  const { log, machines } = cluster.group('a');
+  const stream = machines.present(STREAM, 's') as Stream;
+  for (const limit of [1000, 7]) {
+    const seen: (number | string)[] = [];
+    while (seen.length < 300) {
+      const [page] = await cluster.answers([pageOf(stream, { revision: seen.length + 1, instance: 0 }, limit, log)]);
+      if (page?.status === 'fulfilled') seen.push(...page.value.map(({ text }) => Number(text)));
+      else seen.push(`${page?.reason.code} ${page?.reason.facts.revision}`);
+    }
+    const revisions = Array.from({ length: 300 }, (_, at) => at + 1);
+    assert.deepEqual(
+      seen,
+      revisions.map((revision) => (lost.includes(revision) ? `instance-lost ${revision}` : revision)),
+    );
+  }
+});
