@@ -115,7 +115,7 @@ export class Admission {
       capacity.consider();
       const [other] = mayForward ? this.substitutes(bytes) : [];
       if (other === undefined || this.#roomAt(other) < need)
-        return new PaxmeshError('store-unavailable', capacity.explain(own));
+        return new PaxmeshError('store-unavailable', capacity.explain());
     }
     // Full voters store small values in their reserve, so that writes continue while any node has space.
     const ofVoters = command.bytes.length > SMALL_BYTES ? need : Math.min(need, ROOM.deletes);

@@ -172,7 +172,7 @@ export class StoreCapacity {
 
   /** Why nothing can be added, or null. */
   get problem(): string | null {
-    return this.free > 0 ? null : this.explain(this.roomFor(0));
+    return this.free > 0 ? null : this.explain();
   }
 
   /**
@@ -244,8 +244,9 @@ export class StoreCapacity {
     return `the store is nearly full: only ${this.#left} are left, so old changes of keys, locks and other state are deleted early; ${this.#moreSpace}`;
   }
 
-  /** Says why the store only has this room, and what helps. */
-  explain(room: Room): string {
+  /** Says what the store still has room for, and what helps. */
+  explain(): string {
+    const room = this.roomFor(0);
     if (room >= ROOM.deletes)
       return `the store is full: only ${this.#left} are left, for operations that free space; ${this.#remedies()}`;
     if (room === ROOM.none)
