@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import type { InstanceId, NodeId } from '../../src/core/ids.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster, type SentMessage } from '../sim/cluster.js';
+import { damage, hasEntries, trimmed, valuesAt } from './kept-log.js';
 
 const NEARLY_FULL = { total: 2e6, free: 2.2e5 };
 const EMPTY = { total: 1e9, free: 1e9 };
@@ -237,4 +238,42 @@ test('an observer that is replaced stays until the voters have its values', asyn
   assert.match(rolesIn(cluster, 'a'), /d observer,e observer/);
   cluster.isLost = () => false;
   await cluster.until('d is removed', () => !rolesIn(cluster, 'a').includes('d '));
+});
+
+/** Returns a cluster in which an instance is damaged on these nodes, c is down, and a and b have tried to read it. */
+async function withDamage(ids: readonly NodeId[]) {
+  const { cluster, first } = await trimmed();
+  const instance = first + 5;
+  await damage(cluster, ids, instance);
+  cluster.kill('c');
+  await cluster.answers(['a', 'b'].map((id) => cluster.group(id).log.instance(instance)));
+  return { cluster, instance };
+}
+
+test('a member that is down is not removed while it might have the last readable copy of a value', async () => {
+  const { cluster } = await withDamage(['a', 'b']);
+  const [answer] = await cluster.answers([cluster.group('a').members.remove('c')]);
+  assert.equal(answer?.status === 'rejected' && answer.reason.code, 'would-lose-quorum');
+});
+
+test('the others fetch what only a leaving member can read before it is removed', async () => {
+  const { cluster, instance } = await withDamage(['a', 'b']);
+  cluster.isLost = hasEntries;
+  await cluster.startNode('c');
+  await untilReady(cluster, 'c');
+  const [answer] = await cluster.answers([cluster.group('c').members.remove('c')]);
+  assert.equal(answer?.status === 'rejected' && answer.reason.code, 'would-lose-quorum');
+  cluster.isLost = () => false;
+  await cluster.result(cluster.group('a').members.remove('c', { timeoutMs: 9000 }));
+  for (const id of ['b', 'c']) cluster.kill(id);
+  assert.deepEqual(await valuesAt(cluster, 'a', instance), ['log']);
+});
+
+test('a hole does not keep a member from being removed', async () => {
+  const { cluster, instance } = await withDamage(['a', 'b', 'c']);
+  await cluster.startNode('c');
+  await untilReady(cluster, 'c');
+  await cluster.answers([cluster.group('c').log.instance(instance)]);
+  await cluster.result(cluster.group('a').members.remove('c'));
+  assert.equal(rolesIn(cluster, 'a'), 'a voter,b voter');
 });

@@ -160,6 +160,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'values that a voter has not written yet are no copy',
   ),
   scripted(
+    'a damaged record counts as a copy',
+    { 'lost-record-is-no-copy': instead(';') },
+    'test/engine/copies.test.ts',
+    'the others fetch what only a leaving member can read before it is removed',
+  ),
+  scripted(
+    'a member that is down is taken to lack what the others have lost',
+    { 'silent-member-might-read': ['? wanted', '? []'] },
+    'test/engine/copies.test.ts',
+    'a member that is down is not removed while it might have the last readable copy of a value',
+  ),
+  scripted(
     'a node is ready before a majority has reported',
     { 'ready-needs-a-majority': instead('const hasMajority = true;') },
     'test/engine/copies.test.ts',
