@@ -6,6 +6,8 @@ import type { Time } from './times.js';
 /** Assumed for a file that hasn't run yet. */
 const NEW_SHORT: Time = { seconds: 1, cpuSeconds: 0.5 };
 const NEW_LONG: Time = { seconds: 60, cpuSeconds: 30 };
+/** The measured time leaves out the browser's renderers, because they aren't children of the test's process. */
+const BROWSER_CORES = 0.5;
 /** Each process needs seconds to load the product and to optimize it, but tests often wait, and others can use that time. */
 const PROCESSES_MAX = availableParallelism() + 4;
 
@@ -17,7 +19,10 @@ export interface Batch extends Time {
 
 /** Returns the batches, the longest first, so that no long one is left for the end. */
 export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string, Time>): Batch[] {
-  const timeOf = ({ name, isLong }: TestFile) => times.get(name) ?? (isLong ? NEW_LONG : NEW_SHORT);
+  const timeOf = ({ name, isLong, needs }: TestFile): Time => {
+    const { seconds, cpuSeconds } = times.get(name) ?? (isLong ? NEW_LONG : NEW_SHORT);
+    return { seconds, cpuSeconds: cpuSeconds + (needs.includes('chromium') ? BROWSER_CORES * seconds : 0) };
+  };
   const sumOf = (group: readonly TestFile[], unit: keyof Time) =>
     group.reduce((sum, file) => sum + timeOf(file)[unit], 0);
   const shared = files.filter(({ isAlone, isLong }) => !isAlone && !isLong);

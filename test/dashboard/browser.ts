@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { type Browser, chromium, type Page } from 'playwright-core';
 
-/** This limit only ends broken runs. */
-const TIMEOUT_MS = 60_000;
+/** This limit only ends broken runs. The API reference needs six seconds of processor time before its buttons work. */
+const TIMEOUT_MS = 180_000;
 
 export interface Tab {
   readonly page: Page;
