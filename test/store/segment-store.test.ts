@@ -11,6 +11,7 @@ import { FileDisk } from '../../src/store/segments/file-disk.js';
 import { LogReader } from '../../src/store/segments/log-reader.js';
 import { LogWriter } from '../../src/store/segments/log-writer.js';
 import { MemoryDisk, type MemoryFiles } from '../../src/store/segments/memory-disk.js';
+import { segmentNumbers } from '../../src/store/segments/recovery.js';
 import { segmentFile } from '../../src/store/segments/segment.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { ballot, one, record } from '../../src/testing/conformance/log-store-world.js';
@@ -160,6 +161,27 @@ describe('segments: space', () => {
     await flip();
     assert.equal((await store.read('kept', 0, 1000, 1e9)).length, 100);
     await store.close();
+  });
+
+  test('a large record of an idle group survives the rebuilding of the indexes after a compaction', async () => {
+    const disk = new MemoryDisk();
+    const store = new SegmentStore(disk, { segmentBytes });
+    await store.open();
+    await store.commit(one('idle', record(0, 'x'.repeat(100_000))));
+    for (let instance = 0; instance < 100; instance++) await store.commit(one('busy', record(instance, value)));
+    await store.commit(one('idle', record(1, 'small')));
+    await store.trim('busy', 50);
+    await store.close();
+    const numbers = segmentNumbers([...disk.files.keys()]);
+    assert.ok(
+      numbers.some((number, at) => at > 0 && !numbers.includes(number - 1)),
+      'a segment in the middle is deleted',
+    );
+    for (const name of disk.files.keys()) if (name.endsWith('.index')) disk.files.delete(name);
+    const reopened = new SegmentStore(new MemoryDisk(disk.files), { segmentBytes });
+    await reopened.open();
+    assert.equal((await reopened.read('idle', 0, 2, 1e9)).length, 2);
+    await reopened.close();
   });
 
   test('detached records stay while the space around them is freed', async () => {

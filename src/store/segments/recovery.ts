@@ -5,7 +5,7 @@
 import type { StoreId } from '../../core/ids.js';
 import { StoreUnusable } from '../../engine/errors.js';
 import { type Disk, isMissing, withFile } from './disk.js';
-import { contentOf, type FrameHeader, HEADER_BYTES, spanOf } from './frame.js';
+import { contentOf, type Entry, type FrameHeader, HEADER_BYTES, spanOf } from './frame.js';
 import { type Found, type FoundFrame, FrameReader, follows, isSound, scan, soundContent } from './frame-reader.js';
 import { type CopiedRecord, GroupStates } from './group-states.js';
 import { LOST, Positions } from './positions.js';
@@ -166,20 +166,45 @@ class Recovery {
     }
     if (last === null) return null;
     const following = await this.#firstFrame(newer);
-    const isComplete = following !== null && (follows(following, last) || replaces(following, last));
-    if (!isComplete) markLost(positions, this.#segments);
+    const isContinued = following !== null && (follows(following.header, last) || replaces(following.header, last));
+    if (isContinued || last.role === 'end') return positions;
+    // Compaction may have deleted the next segment, so the end of this one isn't necessarily lost.
+    markLost(positions, this.#segments, await this.#confirmedBy(following, [...this.#segments, { number, positions }]));
     return positions;
   }
 
-  /** Returns the header of the first frame in these segments, or null. */
-  async #firstFrame(numbers: readonly number[]): Promise<FrameHeader | null> {
-    for (const number of numbers) {
-      const found = await withFile(this.#disk, segmentFile(number), 'read', (file) =>
-        new FrameReader(file, this.#seed(number), HEADER_BYTES).frame(SEGMENT_HEADER_BYTES),
+  /** Returns the records in these segments that a later state frame names as the newest of their groups. */
+  async #confirmedBy(
+    state: FoundFrame | null,
+    segments: readonly Pick<Segment, 'number' | 'positions'>[],
+  ): Promise<readonly Entry[]> {
+    const confirmed: Entry[] = [];
+    for (const { kind, group, instance, sum } of state?.entries ?? []) {
+      const segment = segments.findLast(({ positions }) => positions.get(group, instance) !== undefined);
+      const position = segment?.positions.get(group, instance) ?? LOST;
+      if (kind !== 'newest' || segment === undefined || position === LOST) continue;
+      const entries = (await this.#frameAt(segment.number, position))?.entries;
+      const found = entries?.findLast(
+        (each) => each.kind === 'record' && each.group === group && each.instance === instance,
       );
-      if (found !== null) return found.header;
+      if (found?.sum === sum) confirmed.push(found);
+    }
+    return confirmed;
+  }
+
+  /** Returns the first frame in these segments, or null. */
+  async #firstFrame(numbers: readonly number[]): Promise<FoundFrame | null> {
+    for (const number of numbers) {
+      const found = await this.#frameAt(number, SEGMENT_HEADER_BYTES);
+      if (found !== null) return found;
     }
     return null;
+  }
+
+  #frameAt(number: number, position: number): Promise<FoundFrame | null> {
+    return withFile(this.#disk, segmentFile(number), 'read', (file) =>
+      new FrameReader(file, this.#seed(number), HEADER_BYTES).frame(position),
+    );
   }
 
   async #savedPositions(number: number): Promise<Positions | null> {
@@ -265,11 +290,14 @@ export function recordsOf(frame: Pick<FoundFrame, 'bytes' | 'entries'>): CopiedR
 
 /**
  * Frames are lost here. They may have replaced the newest record of any group, and an older version must not be read in its
- * place. Older instances are replaced only when they were damaged or missing, or with the same value.
+ * place. Older instances are replaced only when they were damaged or missing, or with the same value. `confirmed`: records that
+ * are known not to have been replaced.
  */
-function markLost(positions: Positions, older: readonly Segment[]): void {
+function markLost(positions: Positions, older: readonly Segment[], confirmed: readonly Entry[] = []): void {
   const all = [...older.map((segment) => segment.positions), positions];
   for (const group of new Set(all.flatMap((each) => [...each.groups]))) {
-    positions.set(group, Math.max(...all.map((each) => each.highest(group))), LOST, 0);
+    const highest = Math.max(...all.map((each) => each.highest(group)));
+    const isConfirmed = confirmed.some((each) => each.group === group && each.instance === highest);
+    if (!isConfirmed) positions.set(group, highest, LOST, 0);
   }
 }
