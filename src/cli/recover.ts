@@ -4,7 +4,14 @@ import { randomBytes } from 'node:crypto';
 import { httpOrigin } from '../engine/http-origin.js';
 import { type GroupWrites, type LogStore, type StoreWrite, WHOLE_STORE } from '../engine/log-store.js';
 import { continueGroup } from '../engine/offline/continue-group.js';
-import { copyGroup, type Gathered, listedGroups, planGathering, type Source } from '../engine/offline/gather-groups.js';
+import {
+  copyGroup,
+  type Gathered,
+  gather,
+  listedGroups,
+  planGathering,
+  type Source,
+} from '../engine/offline/gather-groups.js';
 import { founderHas } from '../engine/offline/new-cluster.js';
 import {
   type GroupRecovery,
@@ -12,6 +19,7 @@ import {
   planRecovery,
   type RecoveryOptions,
 } from '../engine/offline/recover-group.js';
+import { describeRange } from '../engine/ranges.js';
 import { nodeAt } from '../node/discovery.js';
 import { warnOfMissingPackages } from '../node/missing-packages.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
@@ -20,6 +28,7 @@ import { type Command, CommandFailed, parse, print, UsageError } from './command
 import { readStoreSettings, STORE_OPTIONS } from './store-settings.js';
 
 const INTERRUPTED = 'paxmesh recover has filled this store only in part; empty it, and run the command again';
+const KEEP_STORES = 'other stores might have the missing instances; keep them, and name all of them with --from';
 
 interface Wanted {
   readonly node: string;
@@ -77,16 +86,15 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
     if (!isCopy) await checkStopped(planned.groups.map(({ recovery }) => recovery));
     const isDone = (isCopy || values['yes-lose-data'] === true) && planned.groups.length > 0;
     const { groups, missing } = isDone ? await apply(wanted, values['allow-unsafe-store'] === true) : planned;
-    const plans = groups.map(({ recovery }) => recovery);
-    if (values['json'] === true) print(JSON.stringify({ done: isDone, groups: plans.map(viewOf), missing }));
-    else if (plans.length === 0)
+    if (values['json'] === true) print(JSON.stringify({ done: isDone, groups: groups.map(viewOf), missing }));
+    else if (groups.length === 0)
       print('nothing to recover: no group of this store has another member, and this node can vote');
     else {
-      for (const each of plans) print(linesOf(each, node, isDone).join('\n  '));
+      for (const each of groups) print(linesOf(each, node, isDone).join('\n  '));
       for (const name of missing)
         print(`group ${name}: MISSING, because other servers had it; to keep it, use --from with their stores`);
     }
-    if (plans.length > 0 && !isDone) throw new CommandFailed('nothing was changed; add --yes-lose-data to do it');
+    if (groups.length > 0 && !isDone) throw new CommandFailed('nothing was changed; add --yes-lose-data to do it');
   },
 };
 
@@ -137,14 +145,14 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
   });
   try {
     const { identity } = await store.open();
-    const gather = async (sources: readonly Source[]): Promise<Plan> => {
+    const collect = async (sources: readonly Source[]): Promise<Plan> => {
       if ((await store.groups()).length > 0) throw new CommandFailed('with --from, --store must name an empty store');
       const gathered = await plan(sources, wanted, identity);
       await store.commit([lostVotes(INTERRUPTED)]);
       for (const group of gathered.groups) await copyGroup(group, store);
       return gathered;
     };
-    const done = await (from.length > 0 ? reading(from, node, gather) : plan([{ store, identity }], wanted));
+    const done = await (from.length > 0 ? reading(from, node, collect) : plan([{ store, identity }], wanted));
     if (wanted.group !== null) {
       for (const group of done.groups) await continueGroup(group);
       return done;
@@ -202,7 +210,7 @@ async function planInPlace(
       process.stderr.write(`paxmesh: ${error.message}, ${advice}\n`);
       return null;
     });
-    if (recovery !== null) plans.push({ source, others: [], recovery });
+    if (recovery !== null) plans.push(await gather(source, recovery));
   }
   if (only !== null && plans.length === 0)
     throw new CommandFailed(`this store has no group ${only} with other members; use the store of one of its members`);
@@ -221,7 +229,8 @@ async function checkStopped(plans: readonly GroupRecovery[]): Promise<void> {
   }
 }
 
-function viewOf({ group, before, after, lastChosen, closes, warnings }: GroupRecovery) {
+function viewOf({ recovery, older }: Gathered) {
+  const { group, before, after, lastChosen, closes, warnings } = recovery;
   const members = before.members.map(({ id }) => id);
   return {
     group: nameOf(group),
@@ -230,26 +239,27 @@ function viewOf({ group, before, after, lastChosen, closes, warnings }: GroupRec
     members,
     instanceId: after.version,
     lastChosen,
+    missingInstances: older.missing.map(({ first, end }) => ({ first, last: end - 1 })),
     closes,
     warnings,
   };
 }
 
-function linesOf(
-  { group, before, after, source, lastChosen, closes, warnings }: GroupRecovery,
-  node: string,
-  isDone: boolean,
-): string[] {
+function linesOf({ recovery, older }: Gathered, node: string, isDone: boolean): string[] {
+  const { group, before, after, source, lastChosen, closes, warnings } = recovery;
+  const kept = older.missing.length === 0 ? 'all instances' : 'the state, and part of the log,';
   const others = before.members.map(({ id }) => id).filter((id) => id !== source);
   return [
     `group ${nameOf(group)}: ${node} ${isDone ? 'continues' : 'would continue'} alone, as a new cluster`,
     `gid      ${before.gid} ${isDone ? `was replaced by ${after.gid}` : 'would be replaced by a new one'}`,
     `members  ${before.members.map(({ id }) => id).join(', ')}; from instance ${after.version} on ${node} at ${after.members[0]?.url}`,
-    `kept     all instances through ${lastChosen}${source === node ? '' : `, from the store of ${source}`}`,
+    `kept     ${kept} through ${lastChosen}${source === node ? '' : `, from the store of ${source}`}`,
+    ...older.missing.map((range) => `MISSING  ${describeRange(range)} of the log`),
     ...(closes === null ? [] : [`closed   the vote at instance ${closes}, which might have been acknowledged`]),
     others.length === 0
       ? `lost     anything that ${source} acknowledged after instance ${closes ?? lastChosen}`
       : `lost     anything that ${others.join(', ')} acknowledged after instance ${closes ?? lastChosen} without ${source}`,
+    ...(older.missing.length === 0 ? [] : [`WARNING  ${KEEP_STORES}`]),
     ...warnings.map((warning) => `WARNING  ${warning}`),
   ];
 }

@@ -8,6 +8,7 @@ import { Paxmesh } from '../../packages/client/src/index.js';
 import { Cluster } from './cluster.js';
 import { paxmesh as run } from './command.js';
 import { keeper } from './keeper.js';
+import { pause } from './node-process.js';
 
 const keep = keeper(after);
 
@@ -93,4 +94,24 @@ test('a backup says why it fails while a member that is down might have a damage
   const { status, stderr } = await run(['backup', 'nightly'], { env, cwd: cluster.directory });
   assert.equal(status, 1);
   assert.match(stderr, /does not have instance \d+, and no member has sent it; start those that are down/);
+});
+
+test('a recovery keeps the values of a node whose newest record is damaged', async () => {
+  const cluster = keep(await Cluster.start({ nodes: 1 }));
+  const node = cluster.node('a');
+  const client = keep(new Paxmesh({ urls: cluster.urls }));
+  for (const value of ['one', 'fragile-0', 'three', 'four']) await client.stream('account').append(value);
+  await fetch(`${node.url}/v1/groups/main/checkpoints`, { method: 'POST' });
+  await client.kv.put('last', 'fragile-0');
+  // The store marks the end of its log when it's idle, and without that, it would take the damage for a torn write.
+  await pause(3000);
+  await node.kill();
+  const store = join(cluster.directory, 'a');
+  await replaceIn(store, 'fragile-0', 'fragile-1');
+  const { stdout, stderr } = await run(['recover', '--node', 'a', '--store', `embedded:${store}`, '--yes-lose-data']);
+  assert.match(stdout, /kept {5}the state, and part of the log, through \d+\n {2}MISSING {2}instance/, stderr);
+  node.start();
+  await node.untilReady();
+  const valueAt = async (from: number) => (await client.stream('account').read({ from, limit: 1 })).values[0]?.value;
+  assert.deepEqual([await valueAt(1), await valueAt(3)], ['one', 'three']);
 });

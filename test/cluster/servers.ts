@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { continueGroup } from '../../src/engine/offline/continue-group.js';
+import { gather } from '../../src/engine/offline/gather-groups.js';
 import { planRecovery } from '../../src/engine/offline/recover-group.js';
 import type { GroupStatus } from '../../src/engine/views.js';
 import { createStore } from '../../src/store/open-store.js';
@@ -123,7 +124,7 @@ export class Servers {
     const group = (await store.groups()).find((id) => id.startsWith(`${name}.`)) ?? assert.fail();
     const options = { self, storeId: identity, url: null, newGid: '0123456789abcdef', atMs: Date.now() };
     const recovery = (await planRecovery(store, group, options)) ?? assert.fail();
-    await continueGroup({ source: { store, identity }, others: [], recovery });
+    await continueGroup(await gather({ store, identity }, recovery));
     await store.close();
   }
 }

@@ -209,9 +209,11 @@ function highestRound({ promised, last }: StoredGroup): number {
   return last.ballot.round;
 }
 
-/** When a checkpoint reaches further than the log, the log continues after the checkpoint. */
+/** When a checkpoint reaches further than the log, the log continues after the checkpoint, and its values stay. */
 function beginning({ last, firstKept }: StoredGroup, next: InstanceId): StoreWrite[] {
-  return (last?.instance ?? firstKept - 1) < next - 1 ? [{ type: 'begin', instance: next }] : [];
+  // There's also no last record if only the newest one is damaged.
+  const detachesBefore = last === null ? next : last.instance + Number(last.chosen);
+  return (last?.instance ?? firstKept - 1) < next - 1 ? [{ type: 'begin', instance: next, detachesBefore }] : [];
 }
 
 /**
