@@ -154,8 +154,11 @@ export class Call<Sent, Result extends object> {
     this.#uncertain += 1;
   }
 
-  /** Takes the reply to an attempt. If the call is still open afterwards, it must be sent again. */
-  endAttempt(reply: Result | PaxmeshError): void {
+  /**
+   * Takes the reply to an attempt. If the call is still open afterwards, it must be sent again. `isOvertaken`: a later call
+   * with its `inOrderOf` has run, so another attempt would break their order.
+   */
+  endAttempt(reply: Result | PaxmeshError, isOvertaken: boolean): void {
     if (this.#state === 'over') return;
     if (!(reply instanceof PaxmeshError)) {
       this.#resolve(reply);
@@ -173,7 +176,7 @@ export class Call<Sent, Result extends object> {
     }
     // A response from a removed node does not mean that the failed members are gone.
     this.#lastError = reply.code === 'not-a-member' && isOutage(before) ? before : reply;
-    if (!this.#mayRepeat(reply) || !this.#canRepeatHelp(reply)) this.#fail(this.#lastError);
+    if (isOvertaken || !this.#mayRepeat(reply) || !this.#canRepeatHelp(reply)) this.#fail(this.#lastError);
   }
 
   /** Called at `lateAt`. */

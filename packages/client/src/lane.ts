@@ -1,6 +1,6 @@
 // A queue of calls. Those that wait at the same time share a request, and only a limited number of requests run at once.
 import { Call, type CallContext, type NewCall, pauseMsAfter } from './call.js';
-import { PaxmeshError } from './errors.js';
+import { isAboutNode, isOutage, PaxmeshError } from './errors.js';
 import type { TimeLimits } from './nodes.js';
 import { clock } from './platform.js';
 
@@ -38,8 +38,9 @@ export class Lane<Sent, Result extends object> {
   #requests = 0;
   /** How many calls share a request at the moment. */
   #share: number;
-  /** For each `inOrderOf`, the number of calls that were sent and aren't answered. */
-  readonly #unanswered = new Map<string, number>();
+  #isFlushDue = false;
+  /** For each `inOrderOf`, the calls that were sent and haven't ended, oldest first. */
+  readonly #unanswered = new Map<string, Set<Call<Sent, Result>>>();
 
   constructor(context: CallContext, limits: LaneLimits, send: Send<Sent, Result>) {
     this.#context = context;
@@ -56,7 +57,12 @@ export class Lane<Sent, Result extends object> {
 
   /** Waits for the other calls of this turn of the event loop. Tests replace queueMicrotask, but not promises. */
   #flushSoon(): void {
-    void Promise.resolve().then(() => this.#flush());
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    void Promise.resolve().then(() => {
+      this.#isFlushDue = false;
+      this.#flush();
+    });
   }
 
   #flush(): void {
@@ -72,13 +78,14 @@ export class Lane<Sent, Result extends object> {
   /** Removes and returns calls that can share a request, up to the first that must wait. */
   #take(): Call<Sent, Result>[] {
     const taken: Call<Sent, Result>[] = [];
+    const mayFollow = this.#orderCheck();
     let characters = 0;
     for (; taken.length < this.#share; this.#next++) {
       const call = this.#calls[this.#next];
       if (call === undefined) break;
       if (!call.isOpen) continue;
       characters += call.characters;
-      if (this.#mustWait(call) || (characters > CHARACTERS_MAX && taken.length > 0)) break;
+      if (!mayFollow(call) || (characters > CHARACTERS_MAX && taken.length > 0)) break;
       taken.push(call);
     }
     if (this.#next * 2 >= this.#calls.length) {
@@ -88,28 +95,36 @@ export class Lane<Sent, Result extends object> {
     return taken;
   }
 
-  /** Requests can overtake each other, so a call waits for the answers to earlier ones with its `inOrderOf`. */
-  #mustWait({ inOrderOf, attempts }: Call<Sent, Result>): boolean {
-    return attempts === 0 && inOrderOf !== undefined && this.#unanswered.has(inOrderOf);
+  /**
+   * Returns a check for the calls of one request, in their order. Requests can overtake each other, even after a timeout. So
+   * a call is only sent if each earlier one with its `inOrderOf` has ended, or comes before it in the same request.
+   */
+  #orderCheck(): (call: Call<Sent, Result>) => boolean {
+    const earlier = new Map<string, Iterator<Call<Sent, Result>, undefined>>();
+    return (call) => {
+      const { inOrderOf } = call;
+      if (inOrderOf === undefined) return true;
+      const sent = earlier.get(inOrderOf) ?? this.#unanswered.get(inOrderOf)?.values();
+      if (sent === undefined) return true;
+      earlier.set(inOrderOf, sent);
+      return (sent.next().value ?? call) === call;
+    };
   }
 
-  readonly #onEnd = ({ inOrderOf, attempts }: Call<Sent, Result>): void => {
-    if (inOrderOf === undefined || attempts === 0) return;
-    if (this.#countUnanswered(inOrderOf, -1) === 0 && this.#next < this.#calls.length) this.#flushSoon();
+  readonly #onEnd = (call: Call<Sent, Result>): void => {
+    const { inOrderOf } = call;
+    if (inOrderOf === undefined) return;
+    const sent = this.#unanswered.get(inOrderOf);
+    if (sent?.delete(call) === true && sent.size === 0) this.#unanswered.delete(inOrderOf);
+    if (this.#next < this.#calls.length) this.#flushSoon();
   };
-
-  /** Returns the new number. */
-  #countUnanswered(inOrderOf: string, change: 1 | -1): number {
-    const count = (this.#unanswered.get(inOrderOf) ?? 0) + change;
-    if (count > 0) this.#unanswered.set(inOrderOf, count);
-    else this.#unanswered.delete(inOrderOf);
-    return count;
-  }
 
   async #attempt(calls: Batch<Call<Sent, Result>>): Promise<void> {
     const sentAt = clock.now();
     for (const call of calls) {
-      if (call.attempts === 0 && call.inOrderOf !== undefined) this.#countUnanswered(call.inOrderOf, 1);
+      const { inOrderOf } = call;
+      if (inOrderOf !== undefined)
+        this.#unanswered.set(inOrderOf, (this.#unanswered.get(inOrderOf) ?? new Set<typeof call>()).add(call));
       call.beginAttempt();
     }
     this.#requests += 1;
@@ -122,7 +137,8 @@ export class Lane<Sent, Result extends object> {
     }
     this.#requests -= 1;
     this.#adaptShare(calls.length, clock.now() - sentAt);
-    for (const [place, reply] of replies.entries()) calls[place]?.endAttempt(reply);
+    const overtaken = overtakenIn(calls, replies);
+    for (const [place, reply] of replies.entries()) calls[place]?.endAttempt(reply, overtaken.has(place));
     const open = calls.filter(({ isOpen }) => isOpen);
     if (open.length > 0) this.#repeat(open);
     this.#flush();
@@ -150,6 +166,24 @@ export class Lane<Sent, Result extends object> {
 
 function isBatch<Item>(items: readonly Item[]): items is Batch<Item> {
   return items.length > 0;
+}
+
+/** Returns the places of the failed calls after which a node has run another call with the same `inOrderOf`. */
+function overtakenIn(
+  calls: readonly { readonly inOrderOf: string | undefined }[],
+  replies: readonly object[],
+): ReadonlySet<number> {
+  const overtaken = new Set<number>();
+  if (!replies.some((reply) => reply instanceof PaxmeshError)) return overtaken;
+  const later = new Map<string, object>();
+  for (let place = replies.length - 1; place >= 0; place--) {
+    const [inOrderOf, reply] = [calls[place]?.inOrderOf, replies[place]];
+    if (inOrderOf === undefined || reply === undefined) continue;
+    // If the whole request has failed, all calls have the same error.
+    if ((later.get(inOrderOf) ?? reply) !== reply) overtaken.add(place);
+    else if (!isOutage(reply) && !isAboutNode(reply)) later.set(inOrderOf, reply);
+  }
+  return overtaken;
 }
 
 /** A request gets the longest time that any of its calls has. */
