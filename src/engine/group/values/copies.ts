@@ -51,6 +51,8 @@ export class Copies {
   /** The last report of each other member. */
   readonly #reports = new Map<NodeId, StoredReport & { expiresAt: Millis }>();
   readonly #decisions = new Map<NodeId, Decision>();
+  /** Members whose logs differ from this node's, so that their instances aren't the same ones. */
+  readonly #diverged = new Set<NodeId>();
   #nextId: number;
   #askAt: Millis = 0;
   #hasBeenReady = false;
@@ -72,7 +74,13 @@ export class Copies {
     if (!this.#hasBeenReady && memberOf(this.#group.tracker.current, peer) !== undefined) this.#request(peer);
   }
 
+  differs(peer: NodeId): void {
+    this.#diverged.add(peer);
+    this.#reports.delete(peer);
+  }
+
   disconnected(peer: NodeId): void {
+    this.#diverged.delete(peer);
     const report = this.#reports.get(peer);
     if (report !== undefined) report.expiresAt = 0;
   }
@@ -91,6 +99,7 @@ export class Copies {
 
   reported(peer: NodeId, report: StoredReport): void {
     const { clock, firstNumber, self, tracker } = this.#group;
+    if (this.#diverged.has(peer)) return;
     // It may be meant for an earlier process of this node.
     if (report.id < (this.#reports.get(peer)?.id ?? firstNumber) || report.id >= this.#nextId) return;
     this.#reports.set(peer, { ...report, expiresAt: clock.now() + RECENT_MS });
