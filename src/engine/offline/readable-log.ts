@@ -1,5 +1,5 @@
 // Finds out which instances a store really has, by reading all of them.
-import type { GroupId, InstanceId } from '../../core/ids.js';
+import type { GroupId } from '../../core/ids.js';
 import { checkpointOf } from '../group/log/checkpoint.js';
 import { holesIn } from '../group/log/holes.js';
 import { clipRanges, type InstanceRange, type LogStore } from '../log-store.js';
@@ -17,8 +17,11 @@ export interface ReadableLog {
 /** Only looks at the instances in `wanted`. */
 export async function readableLog(store: LogStore, group: GroupId, wanted: InstanceRange): Promise<ReadableLog> {
   const { detached = [], firstKept, last, variables } = await store.load(group, Number.MAX_SAFE_INTEGER);
-  // The newest record can be a vote. If it's damaged, the log still goes at least as far as the checkpoint.
-  const end = last === null ? checkpointEnd(variables) : last.instance + Number(last.chosen);
+  const checkpoint = checkpointOf(variables);
+  // The newest record can be a vote, which was chosen if the checkpoint ends with it.
+  const isChosen = last?.chosen || (last?.instance === checkpoint?.instance && last?.checksum === checkpoint?.checksum);
+  // If it's damaged, the log still goes at least as far as the checkpoint.
+  const end = last === null ? (checkpoint?.instance ?? -1) + 1 : last.instance + Number(isChosen);
   const stored = without(clipRanges([...detached, { first: firstKept, end }], wanted), holesIn(variables));
   const ranges: InstanceRange[] = [];
   for (const range of stored) {
@@ -29,8 +32,4 @@ export async function readableLog(store: LogStore, group: GroupId, wanted: Insta
     }
   }
   return { store, ranges: unionOf(ranges) };
-}
-
-function checkpointEnd(variables: ReadonlyMap<string, string>): InstanceId {
-  return (checkpointOf(variables)?.instance ?? -1) + 1;
 }
