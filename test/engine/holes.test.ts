@@ -43,6 +43,16 @@ test('a damaged record is not lost while a member that is down might have it, an
   assert.equal(await answerFor(cluster, 'b', first + 5), 'found');
 });
 
+test('a read also repairs a record while all disks are short of space', async () => {
+  const { cluster, first } = await trimmed();
+  await damage(cluster, ['a'], first + 5);
+  for (const id of cluster.ids) cluster.setSpace(id, { total: 1e9, free: 1e8 });
+  assert.equal(await answerFor(cluster, 'a', first + 5), 'found');
+  await cluster.run(500);
+  for (const id of ['b', 'c']) cluster.kill(id);
+  assert.equal(await answerFor(cluster, 'a', first + 5), 'found');
+});
+
 test('a record that is damaged on all members costs only that instance, and a new node copies the rest', async () => {
   const { cluster, first } = await trimmed();
   await damage(cluster, ['a', 'b'], first + 5);

@@ -247,7 +247,8 @@ export class LogCopier {
     const { lacks } = await this.#own.holding(range.first, 1);
     const first = Math.max(values.firstKept, Math.min(range.first, lacks?.first ?? range.first));
     let hasFilled = false;
-    for (let { end } = range; end > first && this.#mayWrite && capacity.hasSpare(values.missingBytes); ) {
+    // A store that is short of space is repaired, too, because its copy may be needed.
+    for (let { end } = range; end > first && this.#mayWrite && capacity.hasRoomFor(values.bytesOf([{ first, end }])); ) {
       const page = await source.before(first, end);
       const found = page.length > 0 ? page : await values.find(end - 1, 1, 1);
       if ('isLost' in found) {
