@@ -103,6 +103,9 @@ test('a voter at its last reserve stays behind while the others have space', asy
   assert.ok(cluster.group(full).log.applied < before + 70);
   await send(cluster, full, 'kv', { op: 'put', key: 'k', value: 'passed on' });
   await cluster.result(cluster.group(master).checkpoints.setRetention({ keepDays: 1 }));
+  const retention = await cluster.result(cluster.group(full).checkpoints.setRetention({ keepInstances: 500 }));
+  assert.deepEqual(retention, { ...cluster.group(master).checkpoints.retention, keepDays: 1, keepInstances: 500 });
+  await assert.rejects(cluster.result(cluster.group(full).members.remove(master, { force: true })), /use one of them/);
   cluster.setSpace(full, EMPTY);
   await cluster.until('it has caught up', () => cluster.group(full).log.applied > before + 200);
 });

@@ -248,7 +248,10 @@ export class LogCopier {
     const first = Math.max(values.firstKept, Math.min(range.first, lacks?.first ?? range.first));
     let hasFilled = false;
     // A store that is short of space is repaired, too, because its copy may be needed.
-    for (let { end } = range; end > first && this.#mayWrite && capacity.hasRoomFor(values.bytesOf([{ first, end }])); ) {
+    for (
+      let { end } = range;
+      end > first && this.#mayWrite && capacity.hasRoomFor(values.bytesOf([{ first, end }]));
+    ) {
       const page = await source.before(first, end);
       const found = page.length > 0 ? page : await values.find(end - 1, 1, 1);
       if ('isLost' in found) {
