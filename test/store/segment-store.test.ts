@@ -145,24 +145,6 @@ describe('segments: space', () => {
     await store.close();
   });
 
-  test('a record that cannot be read keeps its segment until it can be copied', async () => {
-    const disk = new MemoryDisk();
-    const store = new SegmentStore(disk, { segmentBytes });
-    await store.open();
-    for (let instance = 0; instance < 100; instance++) {
-      await store.commit([...one('kept', record(instance, 'old')), ...one('busy', record(instance, value))]);
-    }
-    const item = await findItem(disk, ({ group, instance }) => group === 'kept' && instance === 1);
-    const { path, start } = item ?? assert.fail();
-    const flip = () => change(disk, path, start, 1, (byte) => byte ^ 1);
-    await flip();
-    await store.trim('busy', 98);
-    assert.deepEqual([disk.files.has(path), disk.files.has(segmentFile(2))], [true, false]);
-    await flip();
-    assert.equal((await store.read('kept', 0, 1000, 1e9)).length, 100);
-    await store.close();
-  });
-
   test('a large record of an idle group survives the rebuilding of the indexes after a compaction', async () => {
     const disk = new MemoryDisk();
     const store = new SegmentStore(disk, { segmentBytes });
@@ -399,5 +381,24 @@ test('a compaction that waits during a failure does not write to the reopened st
   await store.open();
   const { last, promised, damage } = await store.load('main');
   assert.deepEqual([last?.instance, promised.round, damage], [101, 9, []]);
+  await store.close();
+});
+
+test('a record that cannot be read keeps its segment until it can be copied', async () => {
+  const disk = new MemoryDisk();
+  const store = new SegmentStore(disk, { segmentBytes: 1024 * 1024 });
+  await store.open();
+  const value = 'x'.repeat(50_000);
+  for (let instance = 0; instance < 100; instance++) {
+    await store.commit([...one('kept', record(instance, 'old')), ...one('busy', record(instance, value))]);
+  }
+  const item = await findItem(disk, ({ group, instance }) => group === 'kept' && instance === 1);
+  const { path, start } = item ?? assert.fail();
+  const flip = () => change(disk, path, start, 1, (byte) => byte ^ 1);
+  await flip();
+  await store.trim('busy', 98);
+  assert.deepEqual([disk.files.has(path), disk.files.has(segmentFile(2))], [true, false]);
+  await flip();
+  assert.equal((await store.read('kept', 0, 1000, 1e9)).length, 100);
   await store.close();
 });

@@ -190,6 +190,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a replaced server stays an observer while another group needs its vote',
   ),
   scripted(
+    'values count as lost while a member that has them is down',
+    { 'loss-needs-all-members': [/=.*/, '= true;'] },
+    'test/engine/holes.test.ts',
+    'a damaged record is not lost while a member that is down might have it, and a read repairs it',
+  ),
+  scripted(
     'a record that no member can read ends the log before it',
     { 'loss-deletes-nothing': after('if (own.lacks !== null && lacking.size > 0) this.forgetBelow(end);') },
     'test/engine/holes.test.ts',
