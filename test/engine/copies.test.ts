@@ -277,3 +277,28 @@ test('a hole does not keep a member from being removed', async () => {
   await cluster.result(cluster.group('a').members.remove('c'));
   assert.equal(rolesIn(cluster, 'a'), 'a voter,b voter');
 });
+
+test('an old report of an observer does not turn a hole into a value that the voters must copy', async () => {
+  const { cluster, first } = await trimmed();
+  await cluster.join('d');
+  await cluster.result(cluster.group('a').members.add({ id: 'd', url: 'http://d', role: 'observer' }));
+  await cluster.run(2000);
+  const ids = ['d', ...cluster.ids];
+  await damage(cluster, ids, first + 5);
+  await cluster.answers(ids.map((id) => cluster.group(id).log.instance(first + 5)));
+  await cluster.run(5000);
+  await cluster.result(cluster.group('a').members.remove('c'));
+  assert.equal(rolesIn(cluster, 'a'), 'a voter,b voter,d observer');
+});
+
+test('the members are rarely asked while a removal waits for a member that is down', async () => {
+  const { cluster } = await withDamage(['a', 'b', 'c']);
+  await cluster.join('d');
+  await cluster.result(cluster.group('a').members.replace('c', { id: 'd', url: 'http://d' }));
+  await cluster.run(150_000);
+  assert.equal(rolesIn(cluster, 'a'), 'a voter,b voter,c observer,d voter');
+  cluster.sent.length = 0;
+  await cluster.run(30_000);
+  const requests = cluster.sent.filter(({ message }) => ['stored-request', 'log-request'].includes(message.type));
+  assert.ok(requests.length < 50, `${requests.length} requests`);
+});

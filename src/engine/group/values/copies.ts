@@ -22,8 +22,14 @@ type Uses = Pick<
 type Ranges = readonly InstanceRange[];
 type Report = Omit<StoredReport, 'type' | 'id'>;
 
+/** A caller that needs reports. */
+interface Wait {
+  readonly since: Millis;
+  askAt: Millis;
+}
+
 /** The intention to do without the copy of a member. */
-interface Decision {
+interface Decision extends Wait {
   readonly membership: Membership;
   /** The first request that was sent after it. */
   readonly firstId: number;
@@ -32,8 +38,10 @@ interface Decision {
   checkedAt: Millis;
 }
 
-/** The members are asked at most this often. */
-const ASK_MS = 100;
+/** A wait can last for days and in every group, so the pause between its requests grows with it, within these limits. */
+const PAUSE_SHARE = 1 / 10;
+const PAUSE_MS_MIN = 100;
+const PAUSE_MS_MAX = 10_000;
 /** A report, and a decision that isn't checked again, expire after this time. */
 const RECENT_MS = 3000;
 /** For this long after its start, a node that lacks values waits for all members, because their links come up one by one. */
@@ -54,7 +62,8 @@ export class Copies {
   /** Members whose logs differ from this node's, so that their instances aren't the same ones. */
   readonly #diverged = new Set<NodeId>();
   #nextId: number;
-  #askAt: Millis = 0;
+  /** Set from the first check that this node fails for lack of reports or values. */
+  #readiness: Wait | null = null;
   #hasBeenReady = false;
 
   constructor(group: Uses, health: GroupHealth, values: KeptValues, copier: LogCopier, detached: DetachedLog) {
@@ -108,17 +117,24 @@ export class Copies {
     if (common(this.#values.unreadable, readableIn([report])).length > 0) this.#copier.retry();
   }
 
-  #ask(peers: readonly NodeId[]): void {
+  #ask(peers: readonly NodeId[], wait: Wait): void {
     const { clock, self, tracker } = this.#group;
-    if (clock.now() < this.#askAt) return;
-    this.#askAt = clock.now() + ASK_MS;
+    const now = clock.now();
+    if (now < wait.askAt) return;
+    wait.askAt = now + Math.min(Math.max(PAUSE_SHARE * (now - wait.since), PAUSE_MS_MIN), PAUSE_MS_MAX);
     for (const peer of new Set(peers)) if (peer !== self && tracker.isLive(peer)) this.#request(peer);
   }
 
   #request(peer: NodeId): void {
     const lost = this.#reports.get(peer)?.lost ?? [];
-    const found = lost.length === 0 ? [] : common(lost, readableIn([this.#own, ...this.#reports.values()]));
+    const found = lost.length === 0 ? [] : common(lost, this.#readable);
     this.#group.loop.send(peer, { type: 'stored-request', id: this.#nextId++, found });
+  }
+
+  /** Leaves out older reports, because their senders may have found damage since. */
+  get #readable(): Ranges {
+    const now = this.#group.clock.now();
+    return readableIn([this.#own, ...[...this.#reports.values()].filter(({ expiresAt }) => now < expiresAt)]);
   }
 
   get #own(): Report {
@@ -172,7 +188,8 @@ export class Copies {
     const hasTheirs = hasMajority && !isEarly && hasAll(own, theirs, theirs);
     this.#hasBeenReady ||= hasTheirs && isReadyOtherwise;
     if (isComplete && (hasTheirs || !isReadyOtherwise)) return [];
-    if (role !== 'observer') this.#ask(members);
+    this.#readiness ??= { since: clock.now(), askAt: 0 };
+    if (role !== 'observer') this.#ask(members, this.#readiness);
     if (isComplete && !hasMajority)
       return [{ name, ok: false, code: 'no-quorum', detail: 'too few voters have reported which values they have' }];
     const hasSpace = capacity.hasSpare(missingBytes);
@@ -219,14 +236,14 @@ export class Copies {
       return report.id >= decision.firstId && clock.now() < report.expiresAt ? report : null;
     };
     // A member that is down might be able to read what the others can't.
-    const readable = reportOf(member) === null ? wanted : readableIn([own, ...this.#reports.values()]);
+    const readable = reportOf(member) === null ? wanted : this.#readable;
     const others = votersOf(tracker.current).flatMap(({ id }) => (id === member ? [] : id));
     const holders = others.filter((id) => {
       const report = reportOf(id);
       return report !== null && keepsCopy(report) && !this.#isLeaving(id) && hasAll(report, wanted, readable);
     });
     if (2 * holders.length > others.length) return true;
-    this.#ask([...others, member]);
+    this.#ask([...others, member], decision);
     return false;
   }
 
@@ -235,7 +252,8 @@ export class Copies {
     const [membership, checkedAt] = [tracker.current, clock.now()];
     const known = this.#decisions.get(member);
     const isSame = known?.membership === membership && checkedAt < known.checkedAt + RECENT_MS;
-    const decision = isSame ? known : { membership, firstId: this.#nextId, end: logCache.lastChosen + 1, checkedAt };
+    const end = logCache.lastChosen + 1;
+    const decision = isSame ? known : { membership, firstId: this.#nextId, end, checkedAt, since: checkedAt, askAt: 0 };
     decision.checkedAt = checkedAt;
     this.#decisions.set(member, decision);
     return decision;
