@@ -25,7 +25,8 @@ export interface Settings {
 const OVERHEAD_MINUTES = 0.5;
 const SEARCH_MINUTES_MIN = 0.25;
 const SIM_SEEDS_PER_MINUTE = 220;
-const WORLD_SEEDS_PER_MINUTE = 10;
+/** Consecutive seeds take turns with the workloads, and a soak of an hour must reach all of them. */
+const WORLD_SEEDS_PER_MINUTE = 12;
 const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenced', 'cluster/pool'];
 
 /** Some checks take as long as they take. The searches share the rest of the time equally, but each always runs. */
@@ -33,7 +34,7 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
   const checker = usesPorcupine ? [] : ['--without-porcupine'];
   const fixed: Check[] = [
     { name: 'mutants of the simulator', script: 'mutants', args: [], minutes: 5 },
-    { name: 'mutants of the world', script: 'world-mutants', args: [], minutes: 4 },
+    { name: 'mutants of the world', script: 'world-mutants', args: [], minutes: 5 },
     { name: 'explorer', script: 'explore', args: [], minutes: 2.5 },
     { name: 'explorer, with mistakes', script: 'explore', args: ['--mistakes'], minutes: 0.5 },
     redisTests('Redis 8', (directory) => fromCondaForge('redis-server', 8, directory)),

@@ -45,6 +45,8 @@ export class LossyDisk implements Disk {
   capacity = Number.POSITIVE_INFINITY;
   /** Free space that `space` shows, but that cannot be used, as with a quota. */
   hiddenBytes = 0;
+  /** Space that other programs use. */
+  foreignBytes = 0;
   /** Lets time pass before data is durable. */
   beforeSync: (() => Promise<void>) | null = null;
   operations = 0;
@@ -70,6 +72,7 @@ export class LossyDisk implements Disk {
     const next = new LossyDisk(this.#random);
     next.capacity = this.capacity;
     next.hiddenBytes = this.hiddenBytes;
+    next.foreignBytes = this.foreignBytes;
     const inodes = new Map<Inode, Inode>();
     const survivor = (inode: Inode): Inode => {
       const known = inodes.get(inode) ?? this.#survivor(inode, loss);
@@ -93,6 +96,15 @@ export class LossyDisk implements Disk {
   /** All files as processes can read them. The bytes may be changed in place. */
   get files(): ReadonlyMap<string, Buffer> {
     return new Map([...this.#cached].map(([name, { cached }]) => [name, cached]));
+  }
+
+  /** Overwrites `text` in all files, as a fault of the medium would. `by` must have the same length. */
+  overwrite(text: string, by: string): void {
+    for (const { cached, durable } of this.#cached.values()) {
+      for (const bytes of [cached, durable]) {
+        for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1)) bytes.write(by, at);
+      }
+    }
   }
 
   stop(): void {
@@ -212,7 +224,7 @@ export class LossyDisk implements Disk {
   }
 
   get #usedBytes(): number {
-    return [...new Set(this.#cached.values())].reduce((sum, { cached }) => sum + cached.length, 0);
+    return [...new Set(this.#cached.values())].reduce((sum, { cached }) => sum + cached.length, this.foreignBytes);
   }
 
   #name(directory: string, names: ReadonlyMap<string, Inode | null>): void {

@@ -15,6 +15,8 @@ const CONNECT_RETRY_MS = 1000;
 const CONNECT_MS_MAX = 130_000;
 /** Longest time until the system sends again what a mended cable has lost. */
 const RETRANSMISSION_MS = 1000;
+/** A slow link delivers a piece this often. */
+const PIECE_MS = 100;
 /** Before the first port of connections, and of servers that leave the choice to the system. */
 const FREE_PORTS = 40_000;
 
@@ -37,6 +39,8 @@ export class Network implements ClusterNetwork {
   readonly #ports = new WeakMap<net.Server, number>();
   readonly #closed = new WeakMap<net.Server, Listener>();
   readonly #cuts = new Set<string>();
+  /** Bytes per second of each connection from one machine to another. */
+  readonly #rates = new Map<string, number>();
   #lastPort = FREE_PORTS;
 
   constructor(world: World) {
@@ -56,6 +60,20 @@ export class Network implements ClusterNetwork {
   heal(): void {
     this.#cuts.clear();
     for (const socket of this.sockets) socket.sendAgain(this.world.random.between(0, RETRANSMISSION_MS));
+  }
+
+  /** Limits each connection on which machine `from` sends to machine `to`. */
+  slowDown(from: string, to: string, bytesPerSecond: number): void {
+    this.#rates.set(`${from} ${to}`, bytesPerSecond);
+  }
+
+  /** Ends all limits, even for bytes that were already sent. */
+  speedUp(): void {
+    this.#rates.clear();
+  }
+
+  bytesPerSecond(from: Machine, to: Machine): number {
+    return this.#rates.get(`${from.name} ${to.name}`) ?? Number.POSITIVE_INFINITY;
   }
 
   async close(): Promise<void> {}
@@ -195,7 +213,11 @@ export class SimulatedSocket extends Duplex {
   readonly #underWay: Parcel[] = [];
   /** Arrived and not yet read. */
   readonly #inbox: (Buffer | null)[] = [];
+  /** A slow link carries nothing else until then. */
+  #busyUntil = 0;
+  #hasNextPiece = false;
   #isReading = false;
+  #readInEvent = -1;
   /** Bytes that the reader at the other end has not taken. */
   #unread = 0;
   #goOn: (() => void) | null = null;
@@ -299,18 +321,57 @@ export class SimulatedSocket extends Duplex {
     const { world } = this.#network;
     if (this.#network.isCut(this.process.machine, peer.process.machine)) return;
     for (let next = this.#underWay[0]; next !== undefined && next.arrivesAt <= world.now; next = this.#underWay[0]) {
-      this.#underWay.shift();
+      if (world.now < this.#busyUntil) {
+        this.#continueLater(peer);
+        break;
+      }
+      const bytes = this.#carry(next, peer);
       if (!peer.destroyed) {
-        peer.#inbox.push(next.bytes);
-        world.note(`received ${next.bytes?.length ?? 'the end'} from ${this.process.name}`);
-      } else if (next.bytes !== null) this.#reset(this);
+        peer.#inbox.push(bytes);
+        world.note(`received ${bytes?.length ?? 'the end'} from ${this.process.name}`);
+      } else if (bytes !== null) this.#reset(this);
     }
     peer.#touch();
     peer.#empty();
   }
 
+  /** Removes and returns as much of the first parcel as the link carries in one piece. */
+  #carry({ arrivesAt, bytes }: Parcel, peer: SimulatedSocket): Buffer | null {
+    const bytesPerMs = this.#network.bytesPerSecond(this.process.machine, peer.process.machine) / 1000;
+    const piece = bytes?.subarray(0, Math.ceil(bytesPerMs * PIECE_MS)) ?? null;
+    const length = piece?.length ?? 0;
+    if (bytes !== null && length < bytes.length) this.#underWay[0] = { arrivesAt, bytes: bytes.subarray(length) };
+    else this.#underWay.shift();
+    this.#busyUntil = this.#network.world.now + length / bytesPerMs;
+    return piece;
+  }
+
+  #continueLater(peer: SimulatedSocket): void {
+    if (this.#hasNextPiece) return;
+    this.#hasNextPiece = true;
+    const { world } = this.#network;
+    const next = (): void => {
+      this.#hasNextPiece = false;
+      this.#busyUntil = 0;
+      if (this.process.isAlive) this.#arrive(peer);
+      else {
+        // The rest was still in the memory of the sender.
+        this.#underWay.length = 0;
+        if (this.process.machine.hasPower) this.#reset(peer);
+      }
+    };
+    world.after(this.#busyUntil - world.now, next, peer.process);
+  }
+
   #empty(): void {
+    const { world } = this.#network;
     while (this.#isReading && this.#inbox.length > 0) {
+      // A real socket reports its end in another callback than its last bytes. Otherwise `fetch` can miss it.
+      if (this.#inbox[0] === null && this.#readInEvent === world.events) {
+        world.after(0, () => this.#empty(), this.process);
+        return;
+      }
+      this.#readInEvent = world.events;
       const bytes = this.#nextPiece();
       this.bytesRead += bytes?.length ?? 0;
       this.#isReading = this.push(bytes);
