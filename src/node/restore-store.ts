@@ -1,7 +1,7 @@
 // Restores a backup into the empty store of a node that does not run.
 import { randomBytes } from 'node:crypto';
 import { StoreUnusable } from '../engine/errors.js';
-import { type RestoredGroup, restoreBackup } from '../engine/offline/restore-backup.js';
+import { type RestoredGroup, type RestoreOptions, restoreBackup } from '../engine/offline/restore-backup.js';
 import { createStore, type StoreOptions } from '../store/open-store.js';
 import type { Config } from './config/config.js';
 import { warnOfMissingPackages } from './missing-packages.js';
@@ -10,21 +10,24 @@ import { warnOfMissingPackages } from './missing-packages.js';
 export async function restoreStore(
   { node: id, store: address, members, urlAdvertised, allowUnsafeStore: allowUnsafe }: Config,
   backup: AsyncIterable<Uint8Array>,
-  options: Pick<StoreOptions, 'disk'> = {},
+  { erasure, ...options }: Pick<StoreOptions, 'disk'> & Pick<RestoreOptions, 'erasure'> = {},
 ): Promise<readonly RestoredGroup[]> {
   const store = await createStore(address, { node: id, allowUnsafe, ...options });
   try {
     // Opening a store in Redis would stop the node that uses it. Whatever else is wrong, opening it reports that.
     const found = await store.inspect().catch(() => null);
     if (found?.inUse) throw new StoreUnusable(`the store of ${id} is in use by a running node: stop it first`);
-    const { identity } = await store.open();
+    const { identity, epoch } = await store.open();
     const restored = await restoreBackup(store, backup, {
       self: { id, url: members.find((member) => member.id === id)?.url ?? urlAdvertised },
       storeId: identity,
       others: members.filter((member) => member.id !== id),
       newGid: () => randomBytes(8).toString('hex'),
       nowMs: Date.now(),
+      erasure,
     });
+    // An interrupted restore may have written the values.
+    if (erasure !== undefined && epoch > 1) await store.compact?.();
     await warnOfMissingPackages(store, await store.groups());
     return restored;
   } finally {

@@ -5,7 +5,7 @@ import type { Encoding } from './format/command.js';
 import type { Done } from './format/done.js';
 import { type Changes, RowFormat } from './tables/row-format.js';
 import { Table } from './tables/table.js';
-import type { Tables } from './tables/tables.js';
+import type { TableChanges, Tables } from './tables/tables.js';
 
 /** Readers of the log see these values under this machine, whichever command has added them. */
 export const STREAM = 'stream';
@@ -59,4 +59,23 @@ export function streamValuesIn(done: Done | undefined, texts: readonly string[])
     }
   }
   return values;
+}
+
+/** Returns what a command did, with null for its values of these streams. Empties the long ones in `texts`. */
+export function eraseStreamValues(done: Done, texts: string[], isErased: (stream: string) => boolean): Done {
+  const erase = (changes: Changes): Changes => {
+    const value = VALUE_FORMAT.change({ ...BLANK }, changes, texts);
+    if (!isErased(value.stream)) return changes;
+    for (let at = 0; at < changes.length; at += 2)
+      if ((changes[at] as number) < 0) texts[changes[at + 1] as number] = '';
+    return VALUE_FORMAT.changes(BLANK, { ...value, encoding: 'json', text: 'null' });
+  };
+  const [tables, ...outcome] = done;
+  const erased = tables.map((table): TableChanges => {
+    const [kind, head, ...rows] = table;
+    return kind === VALUE
+      ? [kind, head, ...rows.map((row, at) => (at % 2 === 1 ? erase(row as Changes) : row))]
+      : table;
+  });
+  return [erased, ...outcome];
 }

@@ -57,6 +57,7 @@ test('a token for one group sees and changes that group alone', async () => {
     ['GET', '/v1/tokens'],
     ['POST', '/v1/tokens'],
     ['GET', '/v1/backup'],
+    ['POST', '/v1/compaction'],
   ];
   for (const [method, url] of forbidden) {
     const answer = await ask(token, method, url);

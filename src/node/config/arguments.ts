@@ -8,6 +8,8 @@ export interface Option {
   readonly value?: string;
   readonly help: string;
   readonly default?: string | boolean;
+  /** It can be repeated, and its values are in `lists`. */
+  readonly multiple?: true;
 }
 
 export type Options = Readonly<Record<string, Option>>;
@@ -15,6 +17,7 @@ export type OptionValues = Readonly<Record<string, string | boolean | undefined>
 
 export interface ParsedArguments {
   readonly values: OptionValues;
+  readonly lists: Readonly<Record<string, readonly string[]>>;
   readonly words: readonly string[];
 }
 
@@ -31,8 +34,15 @@ export function parseArguments(
   const asGiven = (text: string): string => text.replace(NUMBER, '');
   try {
     const { values, positionals } = parseArgs({ args, options, strict: true, allowPositionals: true });
-    for (const [name, value] of Object.entries(values)) if (typeof value === 'string') values[name] = asGiven(value);
-    return { values: values as OptionValues, words: positionals.map(asGiven) };
+    const lists: Record<string, readonly string[]> = {};
+    for (const [name, value] of Object.entries<unknown>(values)) {
+      if (typeof value === 'string') values[name] = asGiven(value);
+      else if (Array.isArray(value)) {
+        lists[name] = value.map(asGiven);
+        delete values[name];
+      }
+    }
+    return { values: values as OptionValues, lists, words: positionals.map(asGiven) };
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const [, option = ''] = /'(?:-\w, )?(-[^' ]*)/.exec(message) ?? [];

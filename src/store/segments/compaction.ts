@@ -7,8 +7,9 @@ import type { Disk } from './disk.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import type { LogReader } from './log-reader.js';
 import { type LogWriter, SEGMENTS_KEPT } from './log-writer.js';
+import { Mutex } from './mutex.js';
 import type { Quota } from './quota.js';
-import { positionsFile, type Segment } from './segment.js';
+import { positionsFile, type Segment, segmentFile } from './segment.js';
 import type { SegmentFiles } from './segment-files.js';
 import type { SegmentSizes } from './segment-sizes.js';
 
@@ -45,6 +46,10 @@ export interface CompactedStore {
 export class Compaction {
   readonly #log: OpenLog;
   readonly #store: CompactedStore;
+  /** Held by a pass, and by each step of `rewriteAll`, so that a trim only waits for one step. */
+  readonly #mutex = new Mutex();
+  /** The files of segments with lower numbers aren't reused, because their bytes must leave the disk. */
+  #reusedFrom = 0;
   #running: Promise<void> | null = null;
   #failure: string | null = null;
   #wasTight = false;
@@ -63,10 +68,12 @@ export class Compaction {
   /** Starts a pass in the background, unless one is running. */
   start(): void {
     if (this.#isStopped) return;
-    this.#running ??= this.#pass().then(
-      () => this.#ended(null),
-      (error: unknown) => this.#ended(messageOf(error)),
-    );
+    this.#running ??= this.#mutex
+      .run(() => this.#pass())
+      .then(
+        () => this.#ended(null),
+        (error: unknown) => this.#ended(messageOf(error)),
+      );
   }
 
   /** Called after each commit, because the unused ends of large segments may be all the space there is. */
@@ -87,6 +94,61 @@ export class Compaction {
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
+    await this.#mutex.idle;
+  }
+
+  /**
+   * Replaces all files that the log has used so far with new ones, which only get the records that it needs. Throws if a segment
+   * must stay. Only one call may run at a time.
+   */
+  async rewriteAll(): Promise<void> {
+    const { files, segments, writer } = this.#log;
+    await this.#store.write(async () => {
+      this.#reusedFrom = (segments.at(-1)?.number ?? 0) + 1;
+      await files.removeSpares();
+    });
+    const damaged = new Set<Segment>();
+    while (await this.#mutex.run(() => this.#rewriteOldest(damaged)));
+    // Otherwise damage in the last copies would look like an interrupted write.
+    await this.#store.write(() => writer.mark('flush'));
+    const stayed = segments.filter(({ number }) => number < this.#reusedFrom);
+    if (stayed.length > 0) throw this.#unreadableIn(stayed);
+  }
+
+  /** Takes one step of `rewriteAll`. Returns false if none is left. */
+  async #rewriteOldest(damaged: Set<Segment>): Promise<boolean> {
+    const { segments, sizes, writer } = this.#log;
+    if (this.#isStopped) throw new Error('the store was closed or reopened');
+    await writer.saved;
+    // Without an index its end is checked against the segment that follows.
+    const oldest = segments.find((segment) => !damaged.has(segment) || !segment.isIndexed);
+    if (oldest === undefined || oldest.number >= this.#reusedFrom || damaged.has(oldest)) return false;
+    const isRecent = segments.slice(-SEGMENTS_KEPT).includes(oldest);
+    if (isRecent || this.#neededIn(oldest).next().done !== true) {
+      const copiedBytes = isRecent ? 0 : this.#keptBytes(oldest);
+      await this.#store.refreshSpace();
+      // Either can begin a segment.
+      const bytes = copiedBytes + sizes.segmentBytes;
+      if (this.#store.space().free < bytes || !(await this.#hasRoomFor(copiedBytes))) {
+        const needed = `the store needs ${Math.ceil(bytes / 1024 ** 2)} MB of free space to copy the values that it keeps`;
+        throw new Error(
+          `${segmentFile(oldest.number)} and later files stay, because ${needed}; add space, or shorten the retention`,
+        );
+      }
+    }
+    if (isRecent) await this.#store.write(() => writer.beginNext());
+    else await this.#rewrite(oldest, damaged);
+    return true;
+  }
+
+  #unreadableIn(stayed: readonly Segment[]): Error {
+    const [oldest] = stayed as [Segment];
+    const [record] = this.#neededIn(oldest);
+    const files = `${segmentFile(oldest.number)}${stayed.length > 1 ? ` and ${stayed.length - 1} more files stay` : ' stays'}`;
+    const what = record === undefined ? 'a record' : `the record of instance ${record[1]} of group ${record[0]}`;
+    const remedy =
+      'make a backup from this node, which repairs what another member has, or wait until the retention ends that instance';
+    return new Error(`${files}, because ${what} is still kept but can't be read, so it can't be copied; ${remedy}`);
   }
 
   #ended(failure: string | null): void {
@@ -110,10 +172,15 @@ export class Compaction {
       const oldest = segments.slice(0, -SEGMENTS_KEPT).find((segment) => !damaged.has(segment));
       if (oldest === undefined || oldest.number > lastNumber || !this.#isWasteful()) return;
       if (!(await this.#hasRoomFor(this.#keptBytes(oldest)))) return;
-      await this.#copyRecordsOf(oldest);
-      if (this.#neededIn(oldest).next().done === true) await this.#remove(oldest);
-      else damaged.add(oldest);
+      await this.#rewrite(oldest, damaged);
     }
+  }
+
+  /** Copies what the log needs of a segment, and removes it. Adds it to `damaged` instead if a record can't be read. */
+  async #rewrite(oldest: Segment, damaged: Set<Segment>): Promise<void> {
+    await this.#copyRecordsOf(oldest);
+    if (this.#neededIn(oldest).next().done === true) await this.#remove(oldest);
+    else damaged.add(oldest);
   }
 
   /** Returns the oldest segment whose records were all trimmed or written again later, or null. */
@@ -181,7 +248,8 @@ export class Compaction {
       segments.splice(segments.indexOf(segment), 1);
       await reader.files.close(segment);
       // Without its index the segment would need the one that follows, which may be gone.
-      await files.recycle(segment.number);
+      if (segment.number < this.#reusedFrom) await this.#store.disk.remove(segmentFile(segment.number));
+      else await files.recycle(segment.number);
       if (segment.isIndexed) await this.#store.disk.remove(positionsFile(segment.number));
       await this.#store.refreshSpace();
     });

@@ -100,6 +100,12 @@ export class LogWriter {
     if (before !== undefined) this.saveIndex(before);
   }
 
+  /** Starts a segment before the current one is full. */
+  beginNext(): Promise<void> {
+    if (this.#isEnded) throw new Error('the store is closed');
+    return this.begin([]);
+  }
+
   /** Writes one flush. Resolves when it is on disk. */
   append(batch: readonly GroupWrites[]): Promise<void> {
     for (const writes of batch) this.#start.state.compile(writes, this.#frame);

@@ -97,6 +97,23 @@ export class Preparation implements SegmentFiles {
     if (isSpare) this.#spares.push(spare);
   }
 
+  async removeSpares(): Promise<void> {
+    this.#spares.length = 0;
+    // The disk also has those that couldn't be opened.
+    const paths = new Set((await this.#disk.list('')).filter((file) => spareNumber(file) !== null));
+    await Promise.allSettled([this.#opening]);
+    if (this.#next !== null) paths.add(await this.#closeNext(this.#next));
+    for (const path of paths) await this.#disk.remove(path);
+  }
+
+  /** Returns its path. */
+  async #closeNext(next: PreparedFile): Promise<string> {
+    this.#next = null;
+    await Promise.allSettled([this.#growing]);
+    await next.file.close();
+    return next.path;
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     // Their callers get the errors.
@@ -112,11 +129,7 @@ export class Preparation implements SegmentFiles {
     const spares = this.#spares.splice(0);
     await Promise.allSettled([this.#opening, this.#growing]);
     const next = this.#next;
-    if (next !== null && next.ready > this.#largest) {
-      this.#next = null;
-      await next.file.close();
-      await this.#disk.remove(next.path);
-    }
+    if (next !== null && next.ready > this.#largest) await this.#disk.remove(await this.#closeNext(next));
     for (const spare of spares) {
       if ((await this.#disk.size(spare)) > this.#largest) await this.#disk.remove(spare);
       else this.#spares.push(spare);
@@ -169,6 +182,7 @@ export class Preparation implements SegmentFiles {
 
   async #writeZeros(target: PreparedFile): Promise<void> {
     if (this.#isStopped) throw new Error('the store is closed');
+    if (target !== this.#current && target !== this.#next) return;
     const zeros = this.#zeros.subarray(0, this.#options.sizes.segmentBytes / 8);
     await target.file.write(zeros, target.ready);
     target.ready += zeros.length;

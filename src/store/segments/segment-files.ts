@@ -15,6 +15,8 @@ export interface SegmentFiles {
   advance(position: number): void;
   /** Takes the file of a segment that is no longer needed. */
   recycle(number: number): Promise<void>;
+  /** Deletes the files that wait to become segments, because they may have the bytes of former ones. */
+  removeSpares(): Promise<void>;
   /** When it resolves, no write is running. */
   stop(): Promise<void>;
 }
@@ -45,6 +47,8 @@ export class GrowingFiles implements SegmentFiles {
   recycle(number: number): Promise<void> {
     return this.#disk.remove(segmentFile(number));
   }
+
+  async removeSpares(): Promise<void> {}
 
   async stop(): Promise<void> {
     await this.#current?.close();

@@ -226,6 +226,24 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a record that cannot be read keeps its segment until it can be copied',
   ),
   scripted(
+    'compact leaves the spare files',
+    { 'spares-are-removed': skip },
+    'test/store/compact.test.ts',
+    'trimmed records and removed groups leave all files, while commits continue',
+  ),
+  scripted(
+    'compact keeps an old segment as a spare file',
+    { 'old-files-are-not-reused': instead('if (false)') },
+    'test/store/compact.test.ts',
+    'trimmed records and removed groups leave all files, while commits continue',
+  ),
+  scripted(
+    'compact fills the disk with copies',
+    { 'copies-need-space': instead('false') },
+    'test/store/compact.test.ts',
+    'without space for the copies, compact fails and the store still takes commits',
+  ),
+  scripted(
     'a node votes before its peers have said what they know about its store',
     { 'peers-report-first': always },
     'test/engine/old-copy.test.ts',

@@ -1,0 +1,36 @@
+// `paxmesh compact`. Each node has its own files, so a failed request must never move on to another node.
+import { CLIENT_OPTIONS, Client, urlsIn } from './client.js';
+import { type Command, CommandFailed, parse, print } from './command.js';
+
+/** A compaction is for all groups. */
+const { group: _, ...OPTIONS } = CLIENT_OPTIONS;
+
+export const compact: Command = {
+  usage: [''],
+  description: `Returns when trimmed values and removed groups have left the files of each node in --url. The nodes copy
+their whole log, one after the other, and keep serving. Other nodes and backups aren't changed.`,
+  options: OPTIONS,
+  examples: ['paxmesh compact --url http://10.0.0.1:7001,http://10.0.0.2:7001,http://10.0.0.3:7001'],
+
+  async run(args) {
+    const { values } = parse(args, this.options);
+    let failures = 0;
+    const urls = urlsIn(values);
+    for (const url of urls) {
+      const client = new Client({ ...values, url });
+      try {
+        const answer = await client.longRequest('POST', '/v1/compaction');
+        print(
+          client.json
+            ? answer
+            : `node ${JSON.parse(answer).node}: trimmed values and removed groups have left its files`,
+        );
+      } catch (error) {
+        if (!(error instanceof CommandFailed) || urls.length === 1) throw error;
+        process.stderr.write(`${error.json ?? `paxmesh: ${new URL(url).host}: ${error.message}`}\n`);
+        failures += 1;
+      }
+    }
+    if (failures > 0) throw new CommandFailed(`the compaction failed on ${failures} of ${urls.length} nodes`);
+  },
+};

@@ -1,0 +1,87 @@
+// Replaces the values of streams with null while a backup is restored. Only a restore can do that, because it computes all checksums
+// of the log anew. Revisions and the index stay, and the state has no values.
+import { suggestion } from '../../base/nearest-name.js';
+import { packBatch, readValue } from '../format/batch.js';
+import { eraseStreamValues, streamValuesIn } from '../stream-values.js';
+import type { ArchivedValues } from './archive.js';
+
+/** At most this many names of other streams are remembered for suggestions. */
+const NAMES_MAX = 100_000;
+
+export interface ErasedStream {
+  readonly group: string;
+  readonly stream: string;
+  /** How many of its values the backup has. */
+  readonly values: number;
+}
+
+export class StreamErasure {
+  /** For each stream to be erased, the number of its values in each group. */
+  readonly #counts: ReadonlyMap<string, Map<string, number>>;
+  readonly #groups: readonly string[];
+  readonly #otherNames = new Set<string>();
+
+  /** Without `groups`, each stream must be in exactly one group, whichever that is. */
+  constructor(streams: readonly string[], groups: readonly string[] = []) {
+    this.#counts = new Map(streams.map((stream) => [stream, new Map()]));
+    this.#groups = groups;
+  }
+
+  /** Must be called with the whole log before `refusal` and `found`. */
+  count({ group, values }: ArchivedValues): void {
+    if (!this.#isFor(group)) return;
+    for (const { bytes } of values) {
+      const { commands, texts } = readValue(bytes);
+      for (const { stream } of commands.flatMap(({ done }) => streamValuesIn(done, texts))) {
+        const counts = this.#counts.get(stream);
+        if (counts !== undefined) counts.set(group, (counts.get(group) ?? 0) + 1);
+        else if (this.#otherNames.size < NAMES_MAX) this.#otherNames.add(stream);
+      }
+    }
+  }
+
+  get found(): readonly ErasedStream[] {
+    return [...this.#counts].flatMap(([stream, counts]) =>
+      Array.from(counts, ([group, values]) => ({ group, stream, values })),
+    );
+  }
+
+  /** Returns why the names can't be what the user means, or null. `groups` are those of the backup. */
+  refusal(groups: readonly string[]): string | null {
+    const unknown = this.#groups.find((group) => !groups.includes(group));
+    if (unknown !== undefined) return `it has no group ${unknown}${suggestion(unknown, groups)}`;
+    for (const [stream, counts] of this.#counts) {
+      const where = this.#groups.length === 0 ? '' : ` in ${this.#groups.join(' or ')}`;
+      if (counts.size === 0)
+        return `it has no values of a stream ${stream}${where}${suggestion(stream, this.#otherNames)}`;
+      // The same name usually means different people to different tenants.
+      if (counts.size > 1 && this.#groups.length === 0)
+        return `the groups ${[...counts.keys()].join(' and ')} each have a stream ${stream}; choose one or more with --erase-in GROUP`;
+    }
+    return null;
+  }
+
+  /** Returns the piece without the values of these streams. */
+  erase(piece: ArchivedValues): ArchivedValues {
+    if (!this.#isFor(piece.group)) return piece;
+    return { ...piece, values: piece.values.map(({ id, bytes }) => ({ id, bytes: this.#erased(bytes) })) };
+  }
+
+  #erased(bytes: Uint8Array): Uint8Array {
+    const batch = readValue(bytes);
+    const isErased = (stream: string) => this.#counts.has(stream);
+    if (!batch.commands.some(({ done }) => streamValuesIn(done, batch.texts).some(({ stream }) => isErased(stream))))
+      return bytes;
+    const texts = [...batch.texts];
+    const commands = batch.commands.map((command) => {
+      return command.done === undefined
+        ? command
+        : { ...command, done: eraseStreamValues(command.done, texts, isErased) };
+    });
+    return packBatch(commands, batch.timeMs, batch.wallMs, texts, batch.protocol);
+  }
+
+  #isFor(group: string): boolean {
+    return this.#groups.length === 0 || this.#groups.includes(group);
+  }
+}
