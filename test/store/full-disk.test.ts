@@ -57,6 +57,29 @@ test('a store opens on a disk that others have filled, and never advises to leav
   await store.close();
 });
 
+test('a crash loop on a disk that is full of kept records does not use up the reserve', async () => {
+  let disk = new LossyDisk(() => 0);
+  disk.capacity = 4 * MEGABYTE;
+  const store = storeOn(disk);
+  await store.open();
+  let next = 0;
+  while ((await disk.space()).free > disk.capacity / 16)
+    await store.commit(one('main', record(next++, 'x'.repeat(10_000))));
+  for (let start = 0; start < 150; start++) {
+    disk.stop();
+    disk = disk.restarted('killed');
+    const again = storeOn(disk);
+    await again.open();
+    await again.commit(one('main', record(next++, 'a renewal')));
+    assert.ok(disk.files.has('reserve'), `start ${start} has taken the reserve`);
+  }
+  disk.stop();
+  const last = storeOn(disk.restarted('lost'));
+  await last.open();
+  await isWhole(last, next);
+  await last.close();
+});
+
 /** Returns null when this user may not mount a file system. */
 async function fileSystem(context: TestContext, megabytes: number): Promise<string | null> {
   const directory = scratchDirectory();

@@ -19,8 +19,12 @@ const WASTE_FACTOR = 2;
 const TIGHT_WASTE_FACTOR = 1.2;
 const TIGHT_SHARE = 1 / 4;
 const TIGHT_BYTES_MAX = 2 * 1024 ** 3;
-/** Under a quota, copies may use this share of the free space. Deletes and checkpoints need the rest. */
-const QUOTA_COPY_SHARE = 1 / 2;
+/** While space is short, a segment is copied if the log needs less than this share of it. Each start leaves such a segment. */
+const SPARSE_SHARE = 1 / 2;
+/** A start adds one segment, so it's enough if it waits for this many to go. */
+const SEGMENTS_AT_START = 3;
+/** Under a quota or on a full disk, copies may use this share of the free space. Deletes and checkpoints need the rest. */
+const COPY_SHARE = 1 / 2;
 
 /** The log of one opening of the store. */
 export interface OpenLog {
@@ -66,14 +70,23 @@ export class Compaction {
   }
 
   /** Starts a pass in the background, unless one is running. */
-  start(): void {
+  start(segmentsMax = Number.POSITIVE_INFINITY): void {
     if (this.#isStopped) return;
     this.#running ??= this.#mutex
-      .run(() => this.#pass())
+      .run(() => this.#pass(segmentsMax))
       .then(
         () => this.#ended(null),
         (error: unknown) => this.#ended(messageOf(error)),
       );
+  }
+
+  /** Called at each opening. On a full disk, it waits for some space, because a process that keeps crashing might never finish a pass. */
+  async opened(): Promise<void> {
+    if (this.#isShort()) {
+      this.start(SEGMENTS_AT_START);
+      await this.#running;
+    }
+    this.start();
   }
 
   /** Called after each commit, because the unused ends of large segments may be all the space there is. */
@@ -156,17 +169,22 @@ export class Compaction {
     this.#running = null;
   }
 
-  async #pass(): Promise<void> {
+  async #pass(segmentsMax: number): Promise<void> {
     const { segments, writer } = this.#log;
     // Later segments hold the copies of this pass. Large records may need as many segments as before, so it would never end.
     const lastNumber = segments.at(-1)?.number ?? 0;
     /** These stay until their damaged records are trimmed or repaired, because the disk might return them after all. */
     const damaged = new Set<Segment>();
-    for (;;) {
+    for (let count = 0; count < segmentsMax; count++) {
       await writer.saved;
       const unneeded = this.#findUnneeded();
       if (unneeded !== null) {
         await this.#remove(unneeded);
+        continue;
+      }
+      const sparse = this.#isShort() ? await this.#findSparse(lastNumber, damaged) : null;
+      if (sparse !== null) {
+        await this.#rewrite(sparse, damaged);
         continue;
       }
       const oldest = segments.slice(0, -SEGMENTS_KEPT).find((segment) => !damaged.has(segment));
@@ -193,6 +211,20 @@ export class Compaction {
     return null;
   }
 
+  /** Returns the oldest segment that is mostly unused, and whose records fit into the free space, or null. */
+  async #findSparse(lastNumber: number, damaged: ReadonlySet<Segment>): Promise<Segment | null> {
+    // This includes what the reserve lacks, which can only return after these segments have gone.
+    const { free } = await this.#store.quota.space();
+    for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
+      if (segment.number > lastNumber) break;
+      const keptBytes = this.#keptBytes(segment);
+      const isSparse = keptBytes < SPARSE_SHARE * segment.size && !damaged.has(segment);
+      if (isSparse && keptBytes <= COPY_SHARE * free && (await this.#hasRoomFor(keptBytes))) return segment;
+      if (!segment.isIndexed) break;
+    }
+    return null;
+  }
+
   /** Returns whether closed segments use much more than their remaining records, plus the segments that always stay. */
   #isWasteful(): boolean {
     const { segments, sizes } = this.#log;
@@ -205,8 +237,12 @@ export class Compaction {
 
   /** Returns whether space is worth more than the time to copy records, and still suffices for the copies. */
   #isTight(): boolean {
+    return this.#isShort() && this.#store.space().free > SEGMENTS_KEPT * this.#log.sizes.segmentBytes;
+  }
+
+  #isShort(): boolean {
     const { total, free } = this.#store.space();
-    return free < Math.min(total * TIGHT_SHARE, TIGHT_BYTES_MAX) && free > SEGMENTS_KEPT * this.#log.sizes.segmentBytes;
+    return free < Math.min(total * TIGHT_SHARE, TIGHT_BYTES_MAX);
   }
 
   async #hasRoomFor(copiedBytes: number): Promise<boolean> {
@@ -215,7 +251,7 @@ export class Compaction {
     if (!quota.isReached) return !quota.isSmall || copiedBytes <= this.#log.sizes.segmentBytes;
     // The last known value may be from before the quota was reached.
     const { free } = await quota.space();
-    return quota.isReached && copiedBytes <= QUOTA_COPY_SHARE * free;
+    return quota.isReached && copiedBytes <= COPY_SHARE * free;
   }
 
   /** Copies the records that only this segment has. Leaves out damaged ones. */

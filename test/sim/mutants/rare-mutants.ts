@@ -244,6 +244,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'without space for the copies, compact fails and the store still takes commits',
   ),
   scripted(
+    'each start leaves a segment that is nearly empty',
+    { 'sparse-segments-are-copied': instead('if (false)') },
+    'test/store/full-disk.test.ts',
+    'a crash loop on a disk that is full of kept records does not use up the reserve',
+  ),
+  scripted(
+    'a start on a full disk does not wait for space',
+    { 'start-waits-for-space': skip },
+    'test/store/full-disk.test.ts',
+    'a crash loop on a disk that is full of kept records does not use up the reserve',
+  ),
+  scripted(
     'a node votes before its peers have said what they know about its store',
     { 'peers-report-first': always },
     'test/engine/old-copy.test.ts',
