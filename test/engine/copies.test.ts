@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { InstanceId, NodeId } from '../../src/core/ids.js';
+import { damageOf } from '../../src/engine/offline/check-store.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster, type SentMessage } from '../sim/cluster.js';
 import { damage, hasEntries, trimmed, valuesAt } from './kept-log.js';
@@ -301,4 +302,19 @@ test('the members are rarely asked while a removal waits for a member that is do
   await cluster.run(30_000);
   const requests = cluster.sent.filter(({ message }) => ['stored-request', 'log-request'].includes(message.type));
   assert.ok(requests.length < 50, `${requests.length} requests`);
+});
+
+test('a store is sound after it has deleted its copy of a group that has moved', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  await cluster.result(cluster.node('a').groups.add('acme', { members: ['a', 'b'], timeoutMs: 5000 }));
+  await post(cluster, { group: 'acme', count: 3 });
+  const { id } = cluster.node('a').main.replicated.groups.list.added[0] ?? assert.fail();
+  await cluster.result(cluster.group('b', 'acme').members.remove('a', { timeoutMs: 5000 }));
+  await cluster.run(5000);
+  cluster.kill('a');
+  const store = cluster.storeOf('a');
+  await store.inspect();
+  assert.deepEqual(await store.checkpoints(id), []);
+  assert.deepEqual(await damageOf(store, id), []);
+  await store.close();
 });
