@@ -66,6 +66,16 @@ test('trimmed records and removed groups leave all files, while commits continue
   }
 });
 
+test('a spare file does not carry trimmed records into a new segment', async () => {
+  const disk = new LossyDisk(() => 0.5);
+  const store = await usedStore(disk);
+  // Copies of these records would overwrite the spare files.
+  await store.trim('bank', KEPT);
+  await store.compact();
+  assert.deepEqual(filesWithSecret(disk), []);
+  await store.close();
+});
+
 test('a crash at any moment of compact loses nothing, and the next one completes it', async () => {
   for (let operation = 1, isDone = false; !isDone; operation++) {
     const disk = new LossyDisk(() => 0.5);

@@ -41,7 +41,7 @@ async function assertHasVote(disk: LossyDisk, group: string, when: string): Prom
   const store = storeOn(disk);
   await store.open();
   const { last, damage } = await store.load(group);
-  assert.deepEqual([last?.instance, damage], [0, []], when);
+  assert.deepEqual([last?.instance, damage], [1, []], when);
   await store.close();
 }
 
@@ -49,7 +49,10 @@ test('a segment whose removal was interrupted is not taken for one with a missin
   for (let operation = 1; operation <= OPERATIONS; operation++) {
     const disk = new LossyDisk(() => 0.5);
     const restarted = await killed(disk, async (store) => {
-      await vote(store, 'idle', 'second', 'third', 'fourth', 'fifth');
+      await vote(store, 'idle', 'second', 'third');
+      // With a later record, no state frame confirms the first one.
+      await store.commit(one('idle', record(1, 'x'.repeat(70_000))));
+      await vote(store, 'fourth', 'fifth');
       // The third segment goes first, so only its index shows that the second one is complete.
       await store.trim('third', 1);
       disk.stopAt = disk.operations + operation;
@@ -70,6 +73,7 @@ test('an index that was not synced is not trusted', async () => {
     });
     // The next process removes the second segment, so only that index shows that the first one is complete.
     const last = await killed(restarted, async (store) => {
+      await store.commit(one('idle', record(1, 'x'.repeat(70_000))));
       await vote(store, 'third', 'fourth');
       await store.trim('second', 1);
     });

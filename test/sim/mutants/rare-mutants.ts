@@ -229,7 +229,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'compact leaves the spare files',
     { 'spares-are-removed': skip },
     'test/store/compact.test.ts',
-    'trimmed records and removed groups leave all files, while commits continue',
+    'a spare file does not carry trimmed records into a new segment',
   ),
   scripted(
     'compact keeps an old segment as a spare file',
