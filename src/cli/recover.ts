@@ -62,7 +62,12 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
   options: {
     ...STORE_OPTIONS,
     'url-advertised': { type: 'string', value: 'URL', help: 'the new http://host:port of the node, if it has moved' },
-    from: { type: 'string', value: 'STORE,STORE', help: 'the stores of the survivors; --store must be empty' },
+    from: {
+      type: 'string',
+      multiple: true,
+      value: 'STORE,STORE',
+      help: 'the stores of the survivors; --store must be empty',
+    },
     group: { type: 'string', value: 'NAME', help: 'the group that has lost its majority, if main has not' },
     copy: { type: 'boolean', default: false, help: 'the store is a copy; the original cluster is left alone' },
     'yes-lose-data': { type: 'boolean', default: false, help: 'do it' },
@@ -75,8 +80,8 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
   ],
 
   async run(args) {
-    const { values } = parse(args, this.options);
-    const wanted = wantedIn(values);
+    const { values, lists } = parse(args, this.options);
+    const wanted = wantedIn({ values, lists });
     const { node, isCopy } = wanted;
     const planned = await reading(wanted.from.length > 0 ? wanted.from : [wanted.store], node, async (sources) => {
       const found = await plan(sources, wanted);
@@ -98,13 +103,13 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
   },
 };
 
-function wantedIn(values: ReturnType<typeof parse>['values']): Wanted {
+function wantedIn({ values, lists }: Omit<ReturnType<typeof parse>, 'words'>): Wanted {
   const address = values['url-advertised'];
   const url = address === undefined ? null : httpOrigin(String(address));
   if (address !== undefined && url === null) throw new UsageError('--url-advertised must be http://host:port');
   const isCopy = values['copy'] === true;
   const group = values['group'] === undefined ? null : String(values['group']);
-  const from = values['from'] === undefined ? [] : String(values['from']).split(',');
+  const from = (lists['from'] ?? []).flatMap((stores) => stores.split(','));
   if (group === MAIN) throw new UsageError('no group can continue without main; remove --group to recover all');
   if (group !== null && (isCopy || from.length > 0 || url !== null))
     throw new UsageError('--group cannot be combined with --copy, --from or --url-advertised');
