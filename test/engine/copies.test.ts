@@ -318,3 +318,21 @@ test('a store is sound after it has deleted its copy of a group that has moved',
   assert.deepEqual(await damageOf(store, id), []);
   await store.close();
 });
+
+test('after a long wait, the answer stays yes although reports expire', async () => {
+  const cluster = await Cluster.start();
+  await post(cluster, { count: 3 });
+  const countYes = async (checks: number) => {
+    let count = 0;
+    for (let check = 0; check < checks; check++) {
+      if (cluster.node('a').main.copies.canDoWithout('c')) count++;
+      await cluster.run(200);
+    }
+    return count;
+  };
+  cluster.isLost = isReport;
+  assert.equal(await countYes(600), 0);
+  cluster.isLost = () => false;
+  await countYes(60);
+  assert.ok((await countYes(100)) > 90);
+});

@@ -242,9 +242,11 @@ export class Copies {
       const report = reportOf(id);
       return report !== null && keepsCopy(report) && !this.#isLeaving(id) && hasAll(report, wanted, readable);
     });
-    if (2 * holders.length > others.length) return true;
-    this.#ask([...others, member], decision);
-    return false;
+    const isSpare = 2 * holders.length > others.length;
+    // The caller may need a yes from all groups at once, so reports that expire must be renewed immediately.
+    if (isSpare) Object.assign(decision, { since: clock.now(), askAt: 0 });
+    else this.#ask([...others, member], decision);
+    return isSpare;
   }
 
   #decide(member: NodeId): Decision {
