@@ -64,7 +64,8 @@ test('one bad bit costs one value, in reads, feeds, backups and restores, until 
   assert.equal(backup.status, 0, backup.stderr);
   assert.match(backup.stdout, line);
   const restored = ['--node', 'a', '--store', 'embedded:restored'];
-  assert.match((await cli('restore', 'nightly', ...restored)).stdout, line);
+  const restore = await cli('restore', 'nightly', '--erase-stream', 'account', ...restored);
+  assert.match(restore.stdout, line, restore.stderr);
   const check = await cli('inspect', '--check', ...restored);
   assert.equal(check.status, 0, check.stdout);
 
