@@ -101,6 +101,8 @@ test('a new node copies the values before a damaged record while a member that m
   await cluster.until('c has the older values', () => cluster.disk('c').record(first) !== undefined);
   assert.equal(await answerFor(cluster, 'c', first + 5), 'catching-up');
   assert.doesNotMatch(warningsOf(cluster, 'c'), /values-lost/);
+  const why = () => cluster.group('c').ready().at(-1)?.detail ?? '';
+  await cluster.until('c names b', () => why().includes('only on members that are down (b)'));
   await cluster.startNode('b');
   await cluster.until('c has filled the hole', () => cluster.disk('c').record(first + 5) !== undefined);
 });

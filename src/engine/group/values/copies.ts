@@ -174,7 +174,6 @@ export class Copies {
     if (role === undefined || (isComplete && (this.#hasBeenReady || role === 'observer'))) return [];
     const members = current.members.map(({ id }) => id);
     const own = this.#own;
-    const reports = members.flatMap((id) => this.#reports.get(id) ?? []);
     // A report that ends before this node's log begins says nothing about the instances in between.
     const hasReported = (id: NodeId) => {
       const stored = this.#reports.get(id)?.stored;
@@ -184,7 +183,7 @@ export class Copies {
     };
     const hasMajority = votersOf(current).filter(({ id }) => hasReported(id)).length >= quorumOf(current);
     const isEarly = !isComplete && clock.now() < this.#startedAt + CONNECTING_MS && !members.every(hasReported);
-    const theirs = reports.flatMap((each) => clipRanges(readableIn([each]), { first: each.firstValue, end: NONE }));
+    const theirs = this.#valuesOf(members);
     const hasTheirs = hasMajority && !isEarly && hasAll(own, theirs, theirs);
     this.#hasBeenReady ||= hasTheirs && isReadyOtherwise;
     if (isComplete && (hasTheirs || !isReadyOtherwise)) return [];
@@ -194,9 +193,23 @@ export class Copies {
       return [{ name, ok: false, code: 'no-quorum', detail: 'too few voters have reported which values they have' }];
     const hasSpace = capacity.hasSpare(missingBytes);
     const lack = `this node lacks about ${Math.max(1, Math.ceil(missingBytes / MEGABYTE))} MB of older values`;
-    const copying = hasTheirs ? 'which no member has reported' : 'and is copying them';
+    const copying = hasTheirs ? 'which no member has reported' : this.#describeCopying(members);
     const detail = `${lack}, ${hasSpace ? copying : 'and has no space for them; add space, or shorten the retention'}`;
     return [{ name, ok: hasTheirs || role === 'observer', code: 'catching-up', detail }];
+  }
+
+  /** Returns the kept instances that these members have reported they can read. */
+  #valuesOf(members: readonly NodeId[]): Ranges {
+    const reports = members.flatMap((id) => this.#reports.get(id) ?? []);
+    return reports.flatMap((each) => clipRanges(readableIn([each]), { first: each.firstValue, end: NONE }));
+  }
+
+  #describeCopying(members: readonly NodeId[]): string {
+    const { tracker } = this.#group;
+    const available = [...readableIn([this.#own]), ...this.#valuesOf(members.filter((id) => tracker.isLive(id)))];
+    const needed = members.filter((id) => without(this.#valuesOf([id]), available).length > 0);
+    if (needed.length === 0) return 'and is copying them';
+    return `and some are only on members that are down (${needed.join(', ')}); start those, or remove them with force`;
   }
 
   // ------------------------------------------------------------------------------------ giving a copy up
