@@ -32,13 +32,15 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   app.decorate('paxmesh', new EmbeddedNode(runtime));
   server.share(await mount(app, edge, prefix.slice(app.prefix.length), origins.length > 0));
   app.addHook('onReady', () => {
-    // `preClose` is too late to drain, because Fastify then answers every request with 503. `onClose` hooks run in reverse order, and
-    // Fastify has just added the one that begins its shutdown, so this one runs before it.
-    app.addHook('onClose', () => server.end());
+    // In `preClose`, Fastify answers every request with 503, and only waits for `pluginTimeout`, which is too short for a handover.
+    // `onClose` hooks run in reverse order, and Fastify has just added the one that begins its shutdown, so this one runs before it.
+    app.addHook('onClose', async () => {
+      await server.end();
+      await runtime.close();
+    });
     // Fastify ends a start whose hooks take longer.
     return runtime.start((app.initialConfig.pluginTimeout ?? 0) / 2);
   });
-  app.addHook('preClose', () => runtime.close());
 };
 
 /** `await app.register(paxmesh, { node: 'a', store: 'embedded:./data', members, machines: [new Inventory()] })` */

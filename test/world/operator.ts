@@ -144,14 +144,15 @@ export class Operator {
     await node.untilExit();
   }
 
-  /** Sends SIGTERM, and SIGKILL after this time, as a platform does. */
-  async stop(id: string, graceMs: number): Promise<void> {
+  /** Sends SIGTERM, and SIGKILL after this time, as a platform does. Returns whether the server has stopped before that. */
+  async stop(id: string, graceMs: number): Promise<boolean> {
     const node = this.scene.cluster.node(id);
     this.tell(`${id} is told to stop`);
     const timer = setTimeout(() => node.signal('SIGKILL'), graceMs);
     const { signal } = await node.stop();
     clearTimeout(timer);
     this.tell(signal === null ? `${id} has stopped` : `${id} is killed, because it's still running`);
+    return signal === null;
   }
 
   async loseDisk(id: string): Promise<void> {

@@ -48,6 +48,23 @@ async function shrink(operator: Operator): Promise<void> {
   await values.checkAll(staying);
 }
 
+/** Like `shrink`, but the operator waits for a copy of several minutes, so the server must have handed over all values when it ends. */
+async function shrinkSlowly(operator: Operator): Promise<void> {
+  const leaving = operator.pick([...'bc']);
+  const staying = [...'abc'].filter((id) => id !== leaving);
+  const values = await KeptValues.create(operator, STAYS_READABLE, [leaving]);
+  const bytes = 10 * MEGABYTE;
+  await values.write(leaving, 80, bytes);
+  const copyMs = operator.scene.random.between(1.25, 1.5) * GRACE_MS;
+  operator.slowDown(staying, (1000 * bytes) / copyMs);
+  operator.tell(`removes ${leaving}`);
+  await operator.insist(`a DELETE /groups/main/members/${leaving}`, undefined, 404);
+  const hasStopped = await operator.stop(leaving, 2 * copyMs);
+  values.check(hasStopped, () => `${leaving} doesn't finish its handover`);
+  operator.relieve();
+  await values.checkAll(staying);
+}
+
 /** "Replace a node" in members.md, after which a disk is lost. */
 async function replace(operator: Operator): Promise<void> {
   const [old = '', lagging = '', third = ''] = [...operator.shuffled('bc'), 'a'];
@@ -87,4 +104,6 @@ async function renew(operator: Operator): Promise<void> {
   await values.checkAll([...'def']);
 }
 
-export const removals = withOwnFaults((operator) => operator.pick([shrink, shrink, replace, renew])(operator));
+export const removals = withOwnFaults((operator) =>
+  operator.pick([shrink, shrink, shrinkSlowly, replace, renew])(operator),
+);

@@ -171,7 +171,7 @@ export class PeerTracker {
   get awaitedStandby(): string {
     const standbys = this.#standbys;
     const others = standbys.length === 0 ? 'the other members' : listOf(standbys);
-    return `this node was told to stop, and waits until ${others} can do without its vote; to stop it now, send the signal again`;
+    return `this node was told to stop, and waits until ${others} can do without its vote and its values; to stop it now, send the signal again`;
   }
 
   /** Whether the node is connected, and was not told to stop. */
