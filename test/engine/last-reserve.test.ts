@@ -128,3 +128,36 @@ test('a batch of deletes that is larger than the free space does not block the l
   assert.deepEqual([...new Set(answers.map((answer) => (answer as PaxmeshError).code))], ['key-not-found']);
   await cluster.result(cluster.group('a').checkpoints.setRetention({ keepDays: 1 }));
 });
+
+/** Returns a cluster in which c is at its last reserve, lags, and is the only server of the group acme. */
+async function withFullServer(): Promise<Cluster> {
+  const cluster = await start();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ trimming: 'paused' }));
+  await cluster.result(cluster.node('a').groups.add('acme', { members: ['c'], timeoutMs: 5000 }));
+  cluster.setSpace('c', FULL);
+  for (let count = 0; count < 200; count++) await send(cluster, 'a', 'kv', { op: 'put', key: 'k', value: count });
+  await cluster.run(1000);
+  assert.ok(cluster.node('c').main.health.isStoreAway);
+  return cluster;
+}
+
+test('a node that stays behind learns of a shorter retention', async () => {
+  const cluster = await withFullServer();
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ trimming: 'running' }));
+  await cluster.until('c trims', () => cluster.group('c').checkpoints.retention.trimming === 'running');
+});
+
+test('a node that stays behind learns that a group was removed', async () => {
+  const cluster = await withFullServer();
+  await cluster.result(cluster.node('a').groups.remove('acme', { timeoutMs: 5000 }));
+  assert.equal(cluster.node('c').group('acme'), undefined);
+});
+
+test('a node that stays behind opens its groups after a restart', async () => {
+  const cluster = await withFullServer();
+  cluster.kill('c');
+  await cluster.startNode('c');
+  await cluster.until('c has the group', () => cluster.node('c').group('acme') !== undefined);
+  await cluster.result(cluster.group('c', 'acme').checkpoints.setRetention({ keepDays: 1 }));
+});

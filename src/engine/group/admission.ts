@@ -81,6 +81,11 @@ export class Admission {
     return this.#majorityRoom(this.#group.capacity.roomFor(0)) < ROOM.deletes;
   }
 
+  /** Returns whether the peer might drop entries, because it's full and the majority can continue without it. */
+  staysBehind(peer: NodeId): boolean {
+    return !this.isAtLastReserve && this.#roomAt(peer) < this.#majorityRoom(this.#group.capacity.roomFor(0));
+  }
+
   /** Returns the voters that should propose in place of this node, because its store hangs or theirs have more room. */
   substitutes(waitingBytes: number): readonly NodeId[] {
     const { capacity, loop } = this.#group;

@@ -4,6 +4,8 @@ import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { TEACH_BYTES_MAX, TEACH_ENTRIES_MAX } from '../../../core/limits.js';
 import type { TaughtEntry } from '../../../core/message.js';
+import { GROUPS, SETTINGS } from '../../../state/format/batch.js';
+import type { Command } from '../../../state/format/command.js';
 import { REPLAY_BYTES_MAX, REPLAY_INSTANCES_MAX } from '../../limits.js';
 import type { InstanceRange } from '../../log-store.js';
 import type { CheckpointLabel } from '../../messages.js';
@@ -11,7 +13,9 @@ import type { GroupComponents } from '../group-components.js';
 import type { Pings } from './pings.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'clock' | 'logCache' | 'loop' | 'replicated' | 'trace'> & { readonly pings: Pings };
+type Uses = Pick<GroupComponents, 'admission' | 'clock' | 'logCache' | 'loop' | 'replicated' | 'trace'> & {
+  readonly pings: Pings;
+};
 
 /** A checkpoint only replaces a log that is this many times its size. */
 const SHORTER_FACTOR = 4;
@@ -40,6 +44,10 @@ export class CatchUpSender {
   readonly #underWay = new Map<NodeId, InstanceRange>();
   /** Peers that get the log however long it is, because they couldn't use a checkpoint. */
   readonly #replaying = new Set<NodeId>();
+  /** The last instance with a command for the settings or the groups. */
+  #changedAt: InstanceId = -1;
+  /** The end of the log when each peer connected. */
+  readonly #connectedAt = new Map<NodeId, InstanceId>();
   /**
    * Entries below this belong to the cluster that this one was recovered from. A peer that replayed them would adopt
    * that cluster's id, so it gets a checkpoint instead.
@@ -56,11 +64,21 @@ export class CatchUpSender {
     this.#replaying.add(peer);
   }
 
+  applied(instance: InstanceId, commands: readonly Command[]): void {
+    if (commands.some(({ machine }) => machine === SETTINGS || machine === GROUPS)) this.#changedAt = instance;
+  }
+
+  connected(peer: NodeId): void {
+    this.#connectedAt.set(peer, this.#group.logCache.lastChosen);
+  }
+
   disconnected(peer: NodeId): void {
+    this.#connectedAt.delete(peer);
     this.#replaying.delete(peer);
   }
 
   serve(to: NodeId, from: InstanceId): void {
+    this.#offerIfFull(to, from);
     const page = this.#underWay.get(to);
     if (page !== undefined && page.first <= from && from < page.end) return;
     if (this.#busy.has(to)) {
@@ -69,6 +87,17 @@ export class CatchUpSender {
     }
     this.#busy.set(to, null);
     void this.#send(to, from);
+  }
+
+  /**
+   * A peer whose store is full drops entries, but has space for a checkpoint. It needs one to learn of a shorter retention or a removed
+   * group, and to open its groups after a start.
+   */
+  #offerIfFull(to: NodeId, from: InstanceId): void {
+    const { admission, replicated } = this.#group;
+    if (!admission.staysBehind(to) || replicated.machineWithoutSnapshot !== null) return;
+    const needed = Math.max(this.#changedAt, this.#connectedAt.get(to) ?? -1);
+    if (from <= needed) this.#checkpoints.offer(to, needed + 1);
   }
 
   async #send(to: NodeId, from: InstanceId): Promise<void> {
