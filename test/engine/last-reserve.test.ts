@@ -161,3 +161,27 @@ test('a node that stays behind opens its groups after a restart', async () => {
   await cluster.until('c has the group', () => cluster.node('c').group('acme') !== undefined);
   await cluster.result(cluster.group('c', 'acme').checkpoints.setRetention({ keepDays: 1 }));
 });
+
+test('a checkpoint of a peer does not renew the last reserve', async () => {
+  const cluster = await withFullServer();
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ keepDays: 1 }));
+  await cluster.until('c has the checkpoint', () => cluster.group('c').checkpoints.retention.keepDays === 1);
+  await cluster.run(100);
+  const { applied } = cluster.group('c').log;
+  await send(cluster, 'a', 'kv', { op: 'put', key: 'k', value: 1 });
+  await cluster.run(1000);
+  assert.equal(cluster.group('c').log.applied, applied);
+});
+
+test('a full node gives up the copy that it had before a checkpoint of a peer', async () => {
+  const cluster = await withFullServer();
+  const { id } = cluster.node('c').main;
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ trimming: 'running' }));
+  await cluster.until('c trims', () => cluster.group('c').checkpoints.retention.trimming === 'running');
+  await cluster.run(2500);
+  cluster.kill('c');
+  const store = cluster.storeOf('c');
+  await store.inspect();
+  assert.deepEqual((await store.load(id, Number.MAX_SAFE_INTEGER)).detached ?? [], []);
+  await store.close();
+});
