@@ -12,7 +12,7 @@ import { LogReader } from '../../src/store/segments/log-reader.js';
 import { LogWriter } from '../../src/store/segments/log-writer.js';
 import { MemoryDisk, type MemoryFiles } from '../../src/store/segments/memory-disk.js';
 import { segmentNumbers } from '../../src/store/segments/recovery.js';
-import { segmentFile } from '../../src/store/segments/segment.js';
+import { positionsFile, segmentFile } from '../../src/store/segments/segment.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { ballot, one, record } from '../../src/testing/conformance/log-store-world.js';
 import { scratchDirectory } from '../scratch.js';
@@ -164,6 +164,34 @@ describe('segments: space', () => {
     await reopened.open();
     assert.equal((await reopened.read('idle', 0, 2, 1e9)).length, 2);
     await reopened.close();
+  });
+
+  test('a missing segment does not bring back a vote that it has replaced', async () => {
+    const disk = new MemoryDisk();
+    const store = new SegmentStore(disk, { segmentBytes });
+    const valueAt = async (instance: number) => (await store.read('main', instance, 1, 1))[0]?.value;
+    const chosen = record(1, 'chosen');
+    for (const records of [
+      [record(0, 'first'), record(1, 'outvoted')],
+      [chosen, record(2, 'next')],
+      [record(3, 'last')],
+    ]) {
+      await store.open();
+      for (const each of records) await store.commit(one('main', each));
+    }
+    const expected = await valueAt(1);
+    const file = disk.files.get(segmentFile(2)) ?? assert.fail();
+    await store.open();
+    disk.files.delete(segmentFile(2));
+    await store.open();
+    assert.equal(await valueAt(1), undefined);
+    disk.files.set(segmentFile(2), file);
+    assert.deepEqual(await valueAt(1), expected);
+
+    disk.files.delete(segmentFile(2));
+    await store.trim('main', 3);
+    assert.equal(disk.files.has(positionsFile(2)), false);
+    await store.close();
   });
 
   test('detached records stay while the space around them is freed', async () => {

@@ -3,7 +3,7 @@
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, InstanceId } from '../../core/ids.js';
 import type { Space } from '../../engine/log-store.js';
-import type { Disk } from './disk.js';
+import { type Disk, isMissing } from './disk.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import type { LogReader } from './log-reader.js';
 import { type LogWriter, SEGMENTS_KEPT } from './log-writer.js';
@@ -284,8 +284,12 @@ export class Compaction {
       segments.splice(segments.indexOf(segment), 1);
       await reader.files.close(segment);
       // Without its index the segment would need the one that follows, which may be gone.
-      if (segment.number < this.#reusedFrom) await this.#store.disk.remove(segmentFile(segment.number));
-      else await files.recycle(segment.number);
+      try {
+        if (segment.number < this.#reusedFrom) await this.#store.disk.remove(segmentFile(segment.number));
+        else await files.recycle(segment.number);
+      } catch (error) {
+        if (!isMissing(error)) throw error;
+      }
       if (segment.isIndexed) await this.#store.disk.remove(positionsFile(segment.number));
       await this.#store.refreshSpace();
     });

@@ -49,7 +49,8 @@ interface Start {
 export async function recover(disk: Disk, acknowledged = 0): Promise<Recovered | null> {
   // Read before the log, because a node may be writing.
   const reached = Math.max(acknowledged, await readWatermark(disk));
-  const numbers = segmentNumbers(await disk.list(''));
+  const files = await disk.list('');
+  const numbers = segmentNumbers(files);
   for (let at = numbers.length - 1; at >= 0; at--) {
     const start = await startOf(disk, numbers[at] as number);
     if (start === null) continue;
@@ -57,6 +58,7 @@ export async function recover(disk: Disk, acknowledged = 0): Promise<Recovered |
       numbers.slice(0, at),
       numbers[at] as number,
       numbers.slice(at + 1),
+      files.flatMap((file) => numberOf(file, 'index') ?? []),
     );
   }
   for (const number of numbers) {
@@ -93,8 +95,16 @@ class Recovery {
     this.#last = start.state.header;
   }
 
-  /** `newer`: segments with a damaged beginning. They contained frames, but the state before those is lost. */
-  async recover(older: readonly number[], newest: number, newer: readonly number[]): Promise<Recovered> {
+  /**
+   * `newer`: segments with a damaged beginning. They contained frames, but the state before those is lost. `indexed`: segments
+   * with an index, even if their own file is missing.
+   */
+  async recover(
+    older: readonly number[],
+    newest: number,
+    newer: readonly number[],
+    indexed: readonly number[],
+  ): Promise<Recovered> {
     // In parallel, because a server takes a while for each answer.
     const sizeOf = async (number: number) => [number, await this.#disk.size(segmentFile(number))] as const;
     const sizes = new Map(await Promise.all([...older, newest, ...newer].map(sizeOf)));
@@ -107,6 +117,11 @@ class Recovery {
       const index = indexes[at] ?? null;
       add(number, index ?? (await this.#readOlder(number, [...older.slice(at + 1), newest])), index !== null);
     }
+    // A missing file may have replaced a vote that wasn't chosen, so its index must keep hiding that vote.
+    for (const number of indexed) {
+      if (number < newest && !sizes.has(number)) add(number, await this.#savedPositions(number), true);
+    }
+    this.#segments.sort((a, b) => a.number - b.number);
     for (const number of [newest, ...newer]) add(number, await this.#replayAll(number), false);
     const missing = this.#reached - this.#last.flush;
     const end = this.#segments.at(-1);
