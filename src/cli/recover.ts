@@ -37,7 +37,7 @@ interface Wanted {
   readonly isCopy: boolean;
   /** The only group to recover, or null. */
   readonly group: string | null;
-  /** The stores of the survivors, if the groups continue in an empty one. */
+  /** The stores of the survivors, if the groups continue in an empty one. With `group`, they only fill holes. */
   readonly from: readonly string[];
 }
 
@@ -66,7 +66,7 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
       type: 'string',
       multiple: true,
       value: 'STORE,STORE',
-      help: 'the stores of the survivors; --store must be empty',
+      help: 'the stores of the survivors; without --group, --store must be empty',
     },
     group: { type: 'string', value: 'NAME', help: 'the group that has lost its majority, if main has not' },
     copy: { type: 'boolean', default: false, help: 'the store is a copy; the original cluster is left alone' },
@@ -82,12 +82,15 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
   async run(args) {
     const { values, lists } = parse(args, this.options);
     const wanted = wantedIn({ values, lists });
-    const { node, isCopy } = wanted;
-    const planned = await reading(wanted.from.length > 0 ? wanted.from : [wanted.store], node, async (sources) => {
+    const { node, isCopy, from } = wanted;
+    const preview = async (sources: readonly Source[]): Promise<Plan> => {
       const found = await plan(sources, wanted);
       for (const { source, recovery } of found.groups) await warnOfMissingPackages(source.store, [recovery.group]);
       return found;
-    });
+    };
+    const planned = await reading(isGathering(wanted) ? [] : [wanted.store], wanted, (own) =>
+      reading(from, wanted, (others) => preview([...own, ...others])),
+    );
     if (!isCopy) await checkStopped(planned.groups.map(({ recovery }) => recovery));
     const isDone = (isCopy || values['yes-lose-data'] === true) && planned.groups.length > 0;
     const { groups, missing } = isDone ? await apply(wanted, values['allow-unsafe-store'] === true) : planned;
@@ -111,15 +114,21 @@ function wantedIn({ values, lists }: Omit<ReturnType<typeof parse>, 'words'>): W
   const group = values['group'] === undefined ? null : String(values['group']);
   const from = (lists['from'] ?? []).flatMap((stores) => stores.split(','));
   if (group === MAIN) throw new UsageError('no group can continue without main; remove --group to recover all');
-  if (group !== null && (isCopy || from.length > 0 || url !== null))
-    throw new UsageError('--group cannot be combined with --copy, --from or --url-advertised');
-  return { ...readStoreSettings(values, true), url, isCopy, group, from };
+  if (group !== null && (isCopy || url !== null))
+    throw new UsageError('--group cannot be combined with --copy or --url-advertised');
+  const settings = readStoreSettings(values, true);
+  return { ...settings, url, isCopy, group, from: from.filter((each) => group === null || each !== settings.store) };
+}
+
+/** Returns whether the groups continue in an empty store. */
+function isGathering({ group, from }: Wanted): boolean {
+  return group === null && from.length > 0;
 }
 
 /** Reads stores without changing them. `node`: for Redis, unless the address begins with `ID=`. */
 async function reading<Result>(
   addresses: readonly string[],
-  node: string,
+  { node, from }: Wanted,
   use: (sources: readonly Source[]) => Promise<Result>,
 ): Promise<Result> {
   const stores: LogStore[] = [];
@@ -130,7 +139,7 @@ async function reading<Result>(
       const store = await createStore(address, { node: owner, allowUnsafe: true });
       stores.push(store);
       const { identity, inUse } = await store.inspect();
-      const name = addresses.length === 1 ? `the store of ${node}` : `store ${stores.length} of --from`;
+      const name = from.includes(given) ? `store ${stores.length} of --from` : `the store of ${node}`;
       if (inUse) throw new CommandFailed(`${name} is in use by a running node: stop it first`);
       sources.push({ store, identity });
     }
@@ -157,11 +166,14 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
       for (const group of gathered.groups) await copyGroup(group, store);
       return gathered;
     };
-    const done = await (from.length > 0 ? reading(from, node, collect) : plan([{ store, identity }], wanted));
     if (wanted.group !== null) {
-      for (const group of done.groups) await continueGroup(group);
-      return done;
+      return await reading(from, wanted, async (others) => {
+        const planned = await plan([{ store, identity }, ...others], wanted);
+        for (const group of planned.groups) await continueGroup(group);
+        return planned;
+      });
     }
+    const done = await (from.length > 0 ? reading(from, wanted, collect) : plan([{ store, identity }], wanted));
     const commit = done.groups.map(
       ({ recovery: { group, writes } }): GroupWrites => ({
         group,
@@ -182,9 +194,9 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
   const atMs = Date.now();
   const optionsOf = () => ({ self, storeId, url, isCopy, newGid: randomBytes(8).toString('hex'), atMs });
   const skipped = ({ message }: Error) => process.stderr.write(`paxmesh: skipped a copy of ${message}\n`);
-  const groups = await (wanted.from.length > 0
+  const groups = await (isGathering(wanted)
     ? planGathering(sources, optionsOf, skipped)
-    : planInPlace(sources[0] as Source, wanted.group, optionsOf));
+    : planInPlace(sources[0] as Source, sources.slice(1), wanted.group, optionsOf));
   const main = groups.find(({ recovery }) => recovery.group === MAIN);
   const listed = main === undefined ? [] : await listedGroups(main.source.store, main.recovery);
   const kept = new Set(groups.map(({ recovery }) => recovery.group));
@@ -198,6 +210,7 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
 
 async function planInPlace(
   source: Source,
+  others: readonly Source[],
   only: string | null,
   optionsOf: () => RecoveryOptions,
 ): Promise<readonly Gathered[]> {
@@ -215,7 +228,7 @@ async function planInPlace(
       process.stderr.write(`paxmesh: ${error.message}, ${advice}\n`);
       return null;
     });
-    if (recovery !== null) plans.push(await gather(source, recovery));
+    if (recovery !== null) plans.push(await gather(source, recovery, others));
   }
   if (only !== null && plans.length === 0)
     throw new CommandFailed(`this store has no group ${only} with other members; use the store of one of its members`);

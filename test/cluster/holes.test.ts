@@ -116,3 +116,20 @@ test('a recovery keeps the values of a node whose newest record is damaged', asy
   const valueAt = async (from: number) => (await client.stream('account').read({ from, limit: 1 })).values[0]?.value;
   assert.deepEqual([await valueAt(1), await valueAt(3)], ['one', 'three']);
 });
+
+test('the recovery of one group takes a damaged value from another store', async () => {
+  const cluster = keep(await Cluster.start());
+  await run(['groups', 'add', 'acme', '--url', cluster.node('a').url]);
+  const streamAt = (id: string) => keep(new Paxmesh({ urls: cluster.node(id).url, group: 'acme' })).stream('account');
+  for (const value of ['one', 'fragile-0', 'three', 'four']) await streamAt('a').append(value);
+  await streamAt('b').read();
+  for (const { url } of cluster.nodes) await fetch(`${url}/v1/groups/acme/checkpoints`, { method: 'POST' });
+  await cluster.killAll();
+  await replaceIn(join(cluster.directory, 'a'), 'fragile-0', 'fragile-1');
+  const command = 'recover --node a --store embedded:a --group acme --from embedded:a,embedded:b --yes-lose-data';
+  const { stdout, stderr } = await run(command.split(' '), { cwd: cluster.directory });
+  assert.match(stdout, /kept {5}all instances/, stderr);
+  for (const node of cluster.nodes) node.start();
+  await cluster.node('a').untilReady();
+  assert.equal((await streamAt('a').read()).values[1]?.value, 'fragile-0');
+});
