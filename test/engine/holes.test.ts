@@ -221,4 +221,9 @@ test('a stream only lacks its lost values, even if they had the instances of the
       revisions.map((revision) => (lost.includes(revision) ? `instance-lost ${revision}` : revision)),
     );
   }
+  // A start at a time, or at `earliest`, only has an instance.
+  for (const revision of lost) {
+    const [page] = await cluster.answers([pageOf(stream, { revision: 1, instance: instances[revision] ?? 0 }, 1, log)]);
+    assert.equal(page?.status === 'rejected' && page.reason.facts.revision, revision);
+  }
 });
