@@ -74,7 +74,7 @@ test('one bad bit costs one value, in reads, feeds, backups and restores, until 
   assert.match((await cli('backup', 'nightly')).stdout, /complete/);
 });
 
-test('a backup says why it fails while a member that is down might have a damaged value', async () => {
+test('backups and feeds say why they fail while a member that is down might have a damaged value', async () => {
   const cluster = keep(await Cluster.start());
   const client = keep(new Paxmesh({ urls: cluster.urls }));
   for (const value of ['one', 'fragile-0', 'three']) await client.stream('account').append(value);
@@ -95,6 +95,8 @@ test('a backup says why it fails while a member that is down might have a damage
   const { status, stderr } = await run(['backup', 'nightly'], { env, cwd: cluster.directory });
   assert.equal(status, 1);
   assert.match(stderr, /does not have instance \d+, and no member has sent it; start those that are down/);
+  const feed = await fetch(`${env.PAXMESH_URL}/v1/groups/main/events?from=${/instance (\d+)/.exec(stderr)?.[1]}`);
+  assert.equal(feed.status, 503);
 });
 
 test('a recovery keeps the values of a node whose newest record is damaged', async () => {
