@@ -158,9 +158,10 @@ export class Compaction {
     const [oldest] = stayed as [Segment];
     const [record] = this.#neededIn(oldest);
     const files = `${segmentFile(oldest.number)}${stayed.length > 1 ? ` and ${stayed.length - 1} more files stay` : ' stays'}`;
-    const what = record === undefined ? 'a record' : `the record of instance ${record[1]} of group ${record[0]}`;
+    const what =
+      record === undefined ? 'a record' : `the record of instance ${record[1]} of group ${record[0].split('.', 1)[0]}`;
     const remedy =
-      'make a backup from this node, which repairs what another member has, or wait until the retention ends that instance';
+      'if another member has it, take a checkpoint of that group here, restart this node, and read the log through it with paxmesh feed --from earliest; otherwise wait until the retention ends that instance';
     return new Error(`${files}, because ${what} is still kept but can't be read, so it can't be copied; ${remedy}`);
   }
 
