@@ -166,34 +166,6 @@ describe('segments: space', () => {
     await reopened.close();
   });
 
-  test('a missing segment does not bring back a vote that it has replaced', async () => {
-    const disk = new MemoryDisk();
-    const store = new SegmentStore(disk, { segmentBytes });
-    const valueAt = async (instance: number) => (await store.read('main', instance, 1, 1))[0]?.value;
-    const chosen = record(1, 'chosen');
-    for (const records of [
-      [record(0, 'first'), record(1, 'outvoted')],
-      [chosen, record(2, 'next')],
-      [record(3, 'last')],
-    ]) {
-      await store.open();
-      for (const each of records) await store.commit(one('main', each));
-    }
-    const expected = await valueAt(1);
-    const file = disk.files.get(segmentFile(2)) ?? assert.fail();
-    await store.open();
-    disk.files.delete(segmentFile(2));
-    await store.open();
-    assert.equal(await valueAt(1), undefined);
-    disk.files.set(segmentFile(2), file);
-    assert.deepEqual(await valueAt(1), expected);
-
-    disk.files.delete(segmentFile(2));
-    await store.trim('main', 3);
-    assert.equal(disk.files.has(positionsFile(2)), false);
-    await store.close();
-  });
-
   test('detached records stay while the space around them is freed', async () => {
     const disk = new MemoryDisk();
     const store = new SegmentStore(disk, { segmentBytes });
@@ -428,5 +400,41 @@ test('a record that cannot be read keeps its segment until it can be copied', as
   assert.deepEqual([disk.files.has(path), disk.files.has(segmentFile(2))], [true, false]);
   await flip();
   assert.equal((await store.read('kept', 0, 1000, 1e9)).length, 100);
+  await store.close();
+});
+
+test('a missing segment does not bring back a vote that it has replaced', async () => {
+  const disk = new MemoryDisk();
+  const store = new SegmentStore(disk, { segmentBytes: 64 * 1024 });
+  const valueAt = async (instance: number) => (await store.read('main', instance, 1, 1))[0]?.value;
+  const chosen = record(1, 'chosen');
+  for (const records of [
+    [record(0, 'first'), record(1, 'outvoted')],
+    [chosen, record(2, 'next')],
+    [record(3, 'last')],
+  ]) {
+    await store.open();
+    for (const each of records) await store.commit(one('main', each));
+  }
+  const expected = await valueAt(1);
+  const file = disk.files.get(segmentFile(2)) ?? assert.fail();
+  await store.open();
+  disk.files.delete(segmentFile(2));
+  await store.open();
+  assert.equal(await valueAt(1), undefined);
+  disk.files.set(segmentFile(2), file);
+  assert.deepEqual(await valueAt(1), expected);
+
+  const index = disk.files.get(positionsFile(2)) ?? assert.fail();
+  disk.files.delete(segmentFile(2));
+  disk.files.delete(positionsFile(2));
+  await store.open();
+  assert.equal(await valueAt(1), undefined);
+  assert.notEqual(await valueAt(0), undefined);
+
+  disk.files.set(positionsFile(2), index);
+  await store.open();
+  await store.trim('main', 3);
+  assert.equal(disk.files.has(positionsFile(2)), false);
   await store.close();
 });

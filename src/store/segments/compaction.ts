@@ -280,8 +280,10 @@ export class Compaction {
   }
 
   #remove(segment: Segment): Promise<void> {
-    const { segments, reader, files } = this.#log;
+    const { segments, reader, files, writer } = this.#log;
     return this.#store.write(async () => {
+      // Its index may just be written again.
+      await writer.saved;
       segments.splice(segments.indexOf(segment), 1);
       await reader.files.close(segment);
       // Without its index the segment would need the one that follows, which may be gone.

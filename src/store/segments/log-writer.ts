@@ -137,7 +137,18 @@ export class LogWriter {
     this.#saving = this.#saving.then(() => this.#saveIndex(segment)).catch(() => undefined);
   }
 
+  /**
+   * A record can replace a vote that wasn't chosen. That vote must leave its own index, or it would be read as the chosen value if
+   * this segment went missing. The older indexes come first, so that the next opening repeats an interrupted attempt.
+   */
   async #saveIndex(segment: Segment): Promise<void> {
+    for (const older of this.#start.segments.filter(({ number }) => number < segment.number)) {
+      if (older.positions.hideReplaced(segment.positions)) await this.#writeIndex(older);
+    }
+    await this.#writeIndex(segment);
+  }
+
+  async #writeIndex(segment: Segment): Promise<void> {
     const bytes = segment.positions.encode(seedOf(segment.number, this.#start.secret));
     const path = positionsFile(segment.number);
     const unfinished = `${path}${UNFINISHED}`;

@@ -117,7 +117,7 @@ class Recovery {
       const index = indexes[at] ?? null;
       add(number, index ?? (await this.#readOlder(number, [...older.slice(at + 1), newest])), index !== null);
     }
-    // A missing file may have replaced a vote that wasn't chosen, so its index must keep hiding that vote.
+    // The index of a missing file stays, so that its records can be read as soon as the file is back.
     for (const number of indexed) {
       if (number < newest && !sizes.has(number)) add(number, await this.#savedPositions(number), true);
     }

@@ -226,6 +226,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a record that cannot be read keeps its segment until it can be copied',
   ),
   scripted(
+    'a replaced vote stays in its index',
+    { 'replaced-votes-are-hidden': instead('if (false)') },
+    'test/store/segment-store.test.ts',
+    'a missing segment does not bring back a vote that it has replaced',
+  ),
+  scripted(
     'compact leaves the spare files',
     { 'spares-are-removed': skip },
     'test/store/compact.test.ts',
