@@ -99,8 +99,10 @@ With --copy, it turns a copy of a node's store into a cluster of its own, while 
       print('nothing to recover: no group of this store has another member, and this node can vote');
     else {
       for (const each of groups) print(linesOf(each, node, isDone).join('\n  '));
-      for (const name of missing)
-        print(`group ${name}: MISSING, because other servers had it; to keep it, use --from with their stores`);
+      const reason = isGathering(wanted)
+        ? "none of these stores has a usable copy; to keep it, add another member's store to --from"
+        : 'other servers had it; to keep it, use --from with their stores';
+      for (const name of missing) print(`group ${name}: MISSING, because ${reason}`);
     }
     if (groups.length > 0 && !isDone) throw new CommandFailed('nothing was changed; add --yes-lose-data to do it');
   },

@@ -34,6 +34,7 @@ import {
   type StoreWrite,
 } from '../log-store.js';
 import { afterRecord, type LogEnd, MEMBERSHIP_VARIABLE, newClusterAfter, variable } from './new-cluster.js';
+import { repairedLog } from './repaired-log.js';
 
 /** Nothing replaces what only this store had. */
 const INSTEAD = '; recover another member, or start a node with an empty store and restore a backup';
@@ -64,6 +65,8 @@ export interface GroupRecovery {
   readonly source: NodeId;
   /** Where the log follows the checkpoint, or its beginning. */
   readonly start: LogEnd;
+  /** Reads the instances from `start` on, including those that other stores supply. */
+  readonly log: Pick<LogStore, 'read'>;
   /** Last instance that this node knew to be chosen. */
   readonly lastChosen: InstanceId;
   /** Instance whose open vote becomes chosen, or null. */
@@ -83,6 +86,7 @@ export async function planRecovery(
   store: LogStore,
   group: GroupId,
   options: RecoveryOptions,
+  others: readonly LogStore[] = [],
 ): Promise<GroupRecovery | null> {
   const { self, storeId, from } = options;
   const variables = await store.variables(group);
@@ -92,7 +96,7 @@ export async function planRecovery(
   if (from !== undefined && !isComplete(checkpointOf(variables))) {
     throw new NotRecoverable(`group ${nameOf(group)}: its state is in the database of a machine, and cannot be copied`);
   }
-  const found = await readEnd(store, group);
+  const found = await readEnd(store, group, others);
   const { stored, lostVote, vote } = found;
   const lastChosen = found.end.next - 1;
   const closing: RecordWrite[] = vote === null ? [] : [{ ...vote, type: 'record', chosen: true }];
@@ -137,6 +141,7 @@ export async function planRecovery(
     after: cluster.membership,
     source: member.id,
     start: found.start,
+    log: found.log,
     lastChosen,
     closes: vote === null ? null : vote.instance,
     closedBallot: vote?.ballot ?? NO_BALLOT,
@@ -145,19 +150,19 @@ export async function planRecovery(
   };
 }
 
-interface Found {
+interface Found extends Pick<GroupRecovery, 'start' | 'log'> {
   readonly stored: StoredGroup;
-  readonly start: LogEnd;
   readonly end: LogEnd;
   readonly vote: LogRecord | null;
   readonly lostVote: string | null;
 }
 
-async function readEnd(store: LogStore, group: GroupId): Promise<Found> {
+async function readEnd(store: LogStore, group: GroupId, others: readonly LogStore[]): Promise<Found> {
   const checkpoint = checkpointOf(await store.variables(group));
   const membership = checkpoint === null ? null : await membershipIn(store, group, checkpoint);
   const base = membership === null ? null : checkpoint;
-  const stored = await store.load(group, base === null ? 0 : base.instance + 1);
+  const from = base === null ? 0 : base.instance + 1;
+  const { log, stored } = await repairedLog(store, group, from, others);
   const { last, firstKept } = stored;
   const { open, lostVote } = startingPoint(stored, base);
   if (base === null && firstKept > 0) {
@@ -168,16 +173,15 @@ async function readEnd(store: LogStore, group: GroupId): Promise<Found> {
   const known = last === null ? open : last.instance + (last.chosen ? 1 : 0);
   if (open < known)
     throw new NotRecoverable(`group ${nameOf(group)}: instance ${open} is damaged or missing${INSTEAD}`);
-  const from = base === null ? 0 : base.instance + 1;
   const founded = stored.variables.get(FIRST_MEMBERS);
   const first = founded === undefined ? NO_MEMBERS : (JSON.parse(founded) as Membership);
   const start = { next: from, checksum: base?.checksum ?? CHECKSUM_START, membership: membership ?? first };
-  const end = await replay(store, group, start, open);
+  const end = await replay(log, group, start, open);
   const vote = last !== null && !last.chosen && last.instance === open ? last : null;
   if (vote !== null && vote.checksum !== checksumOf(end.checksum, open, vote.value)) {
     throw new NotRecoverable(`group ${nameOf(group)}: the vote at instance ${open} does not match the log`);
   }
-  return { stored, start, end, vote, lostVote };
+  return { stored, start, log, end, vote, lostVote };
 }
 
 const NO_MEMBERS: Membership = { gid: null, version: -1, members: [] };
@@ -193,9 +197,9 @@ async function membershipIn(store: LogStore, group: GroupId, checkpoint: Checkpo
   }
 }
 
-async function replay(store: LogStore, group: GroupId, start: LogEnd, open: InstanceId): Promise<LogEnd> {
+async function replay(log: Found['log'], group: GroupId, start: LogEnd, open: InstanceId): Promise<LogEnd> {
   let end = start;
-  for await (const record of recordsOf(store, group, start.next, open)) {
+  for await (const record of recordsOf(log, group, start.next, open)) {
     if (record.checksum !== checksumOf(end.checksum, record.instance, record.value)) {
       throw new NotRecoverable(`group ${nameOf(group)}: instance ${record.instance} does not match the ones before it`);
     }

@@ -1,0 +1,34 @@
+import type { GroupId, InstanceId } from '../../core/ids.js';
+import { TEACH_BYTES_MAX } from '../../core/limits.js';
+import { isChain } from '../group/log/checksum.js';
+import type { LogStore, StoredGroup } from '../log-store.js';
+
+/**
+ * Returns a log that reads damaged records from other stores, and the group with its remaining damage. A copy is only used if
+ * the next record's checksum follows from it, which rules out an outvoted vote. The newest record has no such proof.
+ */
+export async function repairedLog(
+  store: LogStore,
+  group: GroupId,
+  from: InstanceId,
+  others: readonly LogStore[],
+): Promise<{ log: Pick<LogStore, 'read'>; stored: StoredGroup }> {
+  const stored = await store.load(group, from);
+  const copies = new Map<InstanceId, LogStore>();
+  const read: LogStore['read'] = (id, at, limit, bytesMax) =>
+    copies.get(at)?.read(id, at, 1, bytesMax) ?? store.read(id, at, limit, bytesMax);
+  for (const { instance, through, hidesVote } of stored.damage.toReversed()) {
+    if (hidesVote || instance === null) continue;
+    for (let at = through ?? instance; at >= instance; at--) {
+      const [next] = await read(group, at + 1, 1, TEACH_BYTES_MAX);
+      if (next === undefined) break;
+      for (const other of others) {
+        const [copy] = await other.read(group, at, 1, TEACH_BYTES_MAX);
+        if (copy !== undefined && isChain([copy, next])) copies.set(at, other);
+      }
+      if (!copies.has(at)) break;
+    }
+  }
+  const damage = stored.damage.filter(({ instance }) => instance === null || !copies.has(instance));
+  return { log: { read }, stored: { ...stored, damage } };
+}
