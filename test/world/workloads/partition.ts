@@ -18,6 +18,9 @@ async function run(scene: Scene): Promise<void> {
   const sides = random.below(2) === 0 ? ['de'] : ['d', 'e'];
   story.add('fault', `cuts off ${sides.join(' and ')}`);
   for (const side of sides) servers.cutOff(side);
+  // A removed group keeps running until its server hears of that.
+  const isRemoved = random.below(2) === 0;
+  if (isRemoved) await servers.ask(504, 'a DELETE /groups/far?confirm=far');
   await pause(FORGOTTEN_MS + random.between(0.25, 0.5) * FORGOTTEN_MS);
   const during = await servers.members('main');
   scene.check(during.includes('d'), `d was removed while it was running the group far: main has ${during}`);
@@ -30,7 +33,8 @@ async function run(scene: Scene): Promise<void> {
   scene.check(after === 'abcde', `all servers run, but main only has ${after}`);
   for (const id of after) {
     const { status, answer } = await servers.attempt(`${id} GET /groups/far/kv/plan`);
-    scene.check(answer.plan === 'apart', `${id} answers ${status} for what was written during the partition`);
+    const isRight = isRemoved ? status === 404 : answer.plan === 'apart';
+    scene.check(isRight, `${id} answers ${status} for what was written during the partition`);
   }
 }
 
