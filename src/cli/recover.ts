@@ -217,13 +217,14 @@ async function planInPlace(
   optionsOf: () => RecoveryOptions,
 ): Promise<readonly Gathered[]> {
   const { store, identity: storeId } = source;
+  const otherStores = others.map((other) => other.store);
   const plans: Gathered[] = [];
   for (const group of new Set([MAIN, ...(await store.groups())])) {
     if (only !== null && nameOf(group) !== only) continue;
     const options = { ...optionsOf(), storeId };
     // If `main` gets a new id, so do all groups, even those that have no other member.
     const isCopy = options.isCopy === true || plans[0]?.recovery.group === MAIN;
-    const recovery = await planRecovery(store, group, { ...options, isCopy }).catch((error: Error) => {
+    const recovery = await planRecovery(store, group, { ...options, isCopy }, otherStores).catch((error: Error) => {
       if (group === MAIN || only !== null || !(error instanceof NotRecoverable)) throw error;
       // One damaged group must not prevent the recovery of the others.
       const advice = `or remove the group when this node runs: paxmesh groups remove ${nameOf(group)}`;

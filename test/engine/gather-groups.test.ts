@@ -40,6 +40,22 @@ test('a recovery keeps a group whose stores have different damaged records after
   await to.close();
 });
 
+test('a recovery lists a group that was added by the last vote in the store', async () => {
+  const cluster = await Cluster.start();
+  await cluster.result(cluster.node('a').groups.add('acme'));
+  for (const id of cluster.ids) cluster.kill(id);
+  const store = cluster.storeOf('a');
+  const [main = assert.fail()] = await planGathering(
+    [{ store, ...(await store.inspect()) }],
+    () => OPTIONS,
+    assert.fail,
+  );
+  assert.deepEqual(
+    (await listedGroups(store, main.recovery)).map(({ name }) => name),
+    ['acme'],
+  );
+});
+
 test('a recovery does not replace a damaged record with an outvoted vote', async () => {
   const { sources, first } = await damaged({ a: [1] });
   const [before = assert.fail()] = (await sources[0]?.store.read('main', first, 1, ALL)) ?? [];
