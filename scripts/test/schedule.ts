@@ -1,5 +1,6 @@
 // Decides which test files share a process, and when each process starts, from the times of their last run.
-import { availableParallelism } from 'node:os';
+import { availableParallelism, cpus } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { TestFile } from './files.js';
 import type { Time } from './times.js';
 
@@ -10,6 +11,9 @@ const NEW_LONG: Time = { seconds: 60, cpuSeconds: 30 };
 const BROWSER_CORES = 0.5;
 /** Each process needs seconds to load the product and to optimize it, but tests often wait, and others can use that time. */
 const PROCESSES_MAX = availableParallelism() + 4;
+/** Beyond one process for each core, a long file only starts after this many cores were idle for this time. */
+const IDLE_CORES_MIN = 0.4;
+const IDLE_MS = 1000;
 
 /** Files that run one after another in one process, with their expected time. */
 export interface Batch extends Time {
@@ -55,8 +59,9 @@ export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string,
 }
 
 /**
- * Starts the batches in their order. The shared ones are meant to run side by side, but a long one waits until the others are
- * expected to leave processor time unused, because real nodes lose their leases on an overloaded machine.
+ * Starts the batches in their order. The shared ones are meant to run side by side, but a long one waits until the others
+ * leave processor time unused, because real nodes lose their leases on an overloaded machine. The recorded times alone don't show
+ * that, because they might come from a faster one.
  */
 export async function runBatches(
   batches: readonly Batch[],
@@ -68,10 +73,19 @@ export async function runBatches(
   const isFull = () => running.size >= PROCESSES_MAX || busyCores() >= availableParallelism();
   for (const batch of batches) {
     while (batch.isLong && isFull()) await Promise.race(running.values());
+    while (batch.isLong && running.size >= availableParallelism() && (await idleCores()) < IDLE_CORES_MIN);
     running.set(
       batch,
       run(batch.names).then(() => running.delete(batch)),
     );
   }
   await Promise.all(running.values());
+}
+
+/** Measures how many cores are idle, or only run programs with a low priority, as the simulators of .ci/run have. */
+async function idleCores(): Promise<number> {
+  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle + times.nice, 0);
+  const [before, startedAt] = [idleMs(), performance.now()];
+  await pause(IDLE_MS);
+  return (idleMs() - before) / (performance.now() - startedAt);
 }
