@@ -120,6 +120,21 @@ test('a server that stops first hears of a standby that has got a vote and crash
   await write(cluster, other);
 });
 
+test('a server that stops is removed even if the standby only appears after it has drained', async () => {
+  const cluster = await start('a', 'b', 'c');
+  const [old = '', other = ''] = cluster.others;
+  const node = cluster.node(old);
+  await cluster.result(node.leave(HANDOVER_MS_MAX));
+  // Delays its last look at the members.
+  cluster.isLost = ({ to, message }) => to === old && message.type === 'read-index-reply';
+  const drained = node.drain(DRAIN_MS_MAX, 10_000);
+  await cluster.run(500);
+  await cluster.join('d', true);
+  await cluster.until('d votes', () => rolesAt(cluster, other).includes('d voter'));
+  cluster.isLost = () => false;
+  assert.equal(await cluster.result(drained), true);
+});
+
 test('a server that stops does not wait for one that was told to stop, too', async () => {
   const cluster = await start('a', 'b', 'c');
   await cluster.join('d', true);
