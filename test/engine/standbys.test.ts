@@ -135,6 +135,17 @@ test('a server that stops is removed even if the standby only appears after it h
   assert.equal(await cluster.result(drained), true);
 });
 
+test('a server that stops is replaced even if the others have missed its first announcement', async () => {
+  const cluster = await start('a', 'b', 'c');
+  await cluster.join('d', true);
+  await untilRoles(cluster, 'b', 'a voter, b voter, c voter, d standby');
+  cluster.isLost = ({ message }) => message.type === 'stopping';
+  const left = cluster.node(cluster.others[0] ?? '').leave(10_000);
+  await cluster.run(500);
+  cluster.isLost = () => false;
+  assert.equal(await cluster.result(left), true);
+});
+
 test('a server that stops does not wait for one that was told to stop, too', async () => {
   const cluster = await start('a', 'b', 'c');
   await cluster.join('d', true);

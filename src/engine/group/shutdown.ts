@@ -19,9 +19,11 @@ interface Uses
 }
 
 const SHUTTING_DOWN = 'this node is shutting down';
+const ANNOUNCE_MS = 1000;
 
 export class Shutdown {
   readonly #group: Uses;
+  #announceAt: Millis = 0;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -34,6 +36,15 @@ export class Shutdown {
   leave(isDrained: boolean): void {
     const { self, tracker } = this.#group;
     tracker.stopping(self, isDrained);
+    this.#announceAt = 0;
+    this.announce();
+  }
+
+  /** Must be called while this node waits, because a peer drops messages when its store has failed or its process was paused. */
+  announce(): void {
+    const { clock, self, tracker } = this.#group;
+    if (clock.now() < this.#announceAt) return;
+    this.#announceAt = clock.now() + ANNOUNCE_MS;
     for (const { id } of tracker.current.members) if (id !== self) this.announceTo(id);
   }
 
