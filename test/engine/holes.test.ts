@@ -43,6 +43,46 @@ test('a damaged record is not lost while a member that is down might have it, an
   assert.equal(await answerFor(cluster, 'b', first + 5), 'found');
 });
 
+/** Returns a cluster that has grown from one voter to three. Its last checkpoint still lists a as the only member. */
+async function grown() {
+  const { cluster, first } = await trimmed({ nodes: ['a'] });
+  for (const id of ['b', 'c']) {
+    await cluster.join(id);
+    await cluster.result(cluster.group('a').members.add({ id, url: `http://${id}`, role: 'voter' }));
+    await cluster.until(`${id} is ready`, () => isReady(cluster, id));
+    await cluster.run(2000);
+  }
+  return { cluster, first };
+}
+
+/** Starts a node with an empty disk, and lets it install that checkpoint, but learn nothing after it. */
+async function startOutdated(cluster: Cluster, id: NodeId): Promise<void> {
+  cluster.isLost = ({ to, message }) => to === id && message.type === 'teach';
+  await cluster.wipe(id);
+  await cluster.until(`${id} has the state`, () => cluster.disk(id).checkpoint >= 0);
+  assert.equal(cluster.group(id).members.list().members.length, 1);
+}
+
+async function mustWaitForMembers(cluster: Cluster, id: NodeId, instance: InstanceId): Promise<void> {
+  assert.equal(await answerFor(cluster, id, instance), 'catching-up');
+  cluster.isLost = () => false;
+  await cluster.until(`${id} has the value`, () => cluster.disk(id).record(instance) !== undefined);
+  assert.ok(cluster.notes.every(({ name }) => name !== 'values-lost'));
+}
+
+test('a node with a new disk reports no loss while its checkpoint lists it as the only member', async () => {
+  const { cluster, first } = await grown();
+  await startOutdated(cluster, 'a');
+  await mustWaitForMembers(cluster, 'a', first + 5);
+});
+
+test('a damaged record is not lost while a member that the reader does not know yet might have it', async () => {
+  const { cluster, first } = await grown();
+  await damage(cluster, ['a'], first + 5);
+  await startOutdated(cluster, 'c');
+  await mustWaitForMembers(cluster, 'c', first + 5);
+});
+
 test('a read also repairs a record while all disks are short of space', async () => {
   const { cluster, first } = await trimmed();
   await damage(cluster, ['a'], first + 5);

@@ -196,6 +196,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a damaged record is not lost while a member that is down might have it, and a read repairs it',
   ),
   scripted(
+    'a node with a new disk believes the members of an old checkpoint',
+    { 'loss-needs-current-members': [/\S+wouldKnowOfChange/, 'true'] },
+    'test/engine/holes.test.ts',
+    'a node with a new disk reports no loss while its checkpoint lists it as the only member',
+  ),
+  scripted(
+    'a member confirms a loss to a node that lists outdated members',
+    { 'outdated-readers-hear-no-loss': [/=.*/, '= holding.lacks;'] },
+    'test/engine/holes.test.ts',
+    'a damaged record is not lost while a member that the reader does not know yet might have it',
+  ),
+  scripted(
     'a record that no member can read ends the log before it',
     { 'loss-deletes-nothing': after('if (own.lacks !== null && lacking.size > 0) this.forgetBelow(end);') },
     'test/engine/holes.test.ts',

@@ -35,6 +35,26 @@ export class PeerLogs {
     return [...ids.filter((id) => id === this.#source), ...ids.filter((id) => id !== this.#source)];
   }
 
+  /** The instance after the last change of members that this node has applied. */
+  get membersSince(): InstanceId {
+    return this.#group.tracker.current.version + 1;
+  }
+
+  /** Returns false if the log of this node changes the members from this instance on, or if a part that it has lost might. */
+  areUnchangedSince(instance: InstanceId): boolean {
+    const { replica } = this.#group.loop;
+    return replica !== null && !replica.isLearningAgain && replica.membership.version < instance;
+  }
+
+  /**
+   * Whether the members would know of a later change, which a voter with a new disk has forgotten. If most have new disks, the group
+   * must be recovered, so the word of the remaining voters counts unless some node has a longer log.
+   */
+  get wouldKnowOfChange(): boolean {
+    const { loop, tracker } = this.#group;
+    return tracker.hasQuorum() || (tracker.liveVoters().length > 0 && loop.replica?.missing === 0);
+  }
+
   /** Returns null if the peer is down, or has not replied in time although its link is free. */
   async ask(peer: NodeId, from: InstanceId, limit: number): Promise<LogReply | null> {
     const { clock, loop, pings, tracker } = this.#group;
@@ -56,7 +76,7 @@ export class PeerLogs {
           end(result);
         },
       });
-      loop.send(peer, { type: 'log-request', id, from, limit });
+      loop.send(peer, { type: 'log-request', id, from, limit, membersSince: this.membersSince });
     });
     this.#requests.delete(id);
     if (reply === null || reply.entries.length === 0) return reply;
