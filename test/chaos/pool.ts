@@ -185,9 +185,7 @@ async function runPool(seed: number): Promise<void> {
       await pool.untilReady();
       await Promise.all(current.map((load) => load.progress(10).then(() => load.finish())));
       await verify(pool, loads, [follower]);
-      const failed = current
-        .flatMap(({ calls }) => calls)
-        .filter((call) => call.outcome.type !== 'acknowledged' || call.tries !== 1);
+      const failed = current.flatMap(({ calls }) => calls).flatMap(({ failures = [] }) => failures);
       if (values['only-deploys']) assert.deepEqual(failed, [], 'no write fails in a deploy');
       totals.rounds++;
     }

@@ -9,8 +9,8 @@ export interface Call {
   readonly value: string;
   /** The last answer. */
   readonly outcome: Outcome;
-  /** Number of attempts. */
-  readonly tries?: number;
+  /** The answers of the attempts that were not acknowledged. */
+  readonly failures?: readonly Outcome[];
 }
 
 export interface LoadOptions {
@@ -145,21 +145,20 @@ export class Load {
       const value = JSON.stringify({ from: `${this.#name}.${client}`, n, pad: 'x'.repeat(padding) });
       const key = retries ? `${this.#name}.${client}.${n}` : null;
       let outcome: Outcome;
-      let mayBeApplied = false;
-      let tries = 0;
+      const failures: Outcome[] = [];
       for (;;) {
-        tries++;
         outcome = await post(urls[at % urls.length] ?? '', value, key, timeoutMs, NEXT_MS, this.#options);
         if (outcome.type === 'acknowledged') break;
-        mayBeApplied ||= outcome.type === 'unknown';
+        failures.push(outcome);
         // A node that shuts down asks its clients to wait.
         await pause(outcome.code === '503 draining' ? DRAINING_MS : 20);
         if (!retries || !this.#running) break;
         at++;
       }
+      const mayBeApplied = failures.some(({ type }) => type === 'unknown');
       if (outcome.type === 'none' && mayBeApplied) outcome = { ...outcome, type: 'unknown' };
       if (this.#options.rotates === true) at++;
-      this.calls.push({ value, outcome, tries });
+      this.calls.push({ value, outcome, failures });
       await pause(thinkMs);
     }
   }

@@ -41,7 +41,9 @@ test('during a rolling restart under load every call gets an answer, and no valu
   // The lease was released, so the next master need not wait ten seconds until it expires.
   await cluster.master();
   await moving.finish();
-  const sought = moving.calls.filter(({ outcome, tries }) => outcome.type !== 'acknowledged' || Number(tries) > 2);
+  const sought = moving.calls.filter(
+    ({ outcome, failures = [] }) => outcome.type !== 'acknowledged' || failures.length > 1,
+  );
   assert.deepEqual(sought, [], 'a call that a stopping node refuses succeeds on the next node');
   await Promise.all(staying.map((load) => load.stop()));
   const broken = staying.flatMap((load) => load.withOutcome('unknown'));
