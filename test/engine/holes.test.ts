@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import type { InstanceId, NodeId } from '../../src/core/ids.js';
+import { LAG_BELIEF_MS } from '../../src/core/limits.js';
 import { damageOf } from '../../src/engine/offline/check-store.js';
 import { pageOf } from '../../src/features/streams/reading.js';
 import type { Stream } from '../../src/features/streams/streams.js';
@@ -81,6 +82,40 @@ test('a damaged record is not lost while a member that the reader does not know 
   await damage(cluster, ['a'], first + 5);
   await startOutdated(cluster, 'c');
   await mustWaitForMembers(cluster, 'c', first + 5);
+});
+
+test('a node with a new disk reports no loss while the members that it has forgotten are down', async () => {
+  const { cluster, first } = await grown();
+  await startOutdated(cluster, 'a');
+  for (const id of ['a', 'b', 'c']) cluster.kill(id);
+  await cluster.startNode('a');
+  assert.equal(await answerFor(cluster, 'a', first + 5), 'catching-up');
+});
+
+test('a node reports no loss while it lacks the part of its log that added the other members', async () => {
+  const { cluster, first } = await grown();
+  const { checkpoint } = cluster.disk('a');
+  cluster.kill('a');
+  for (const instance of [first + 5, checkpoint + 1]) await cluster.damageRecord('a', instance);
+  cluster.isLost = ({ to, message }) => to === 'a' && message.type === 'teach';
+  await cluster.startNode('a');
+  assert.equal(cluster.group('a').members.list().members.length, 1);
+  assert.equal(await answerFor(cluster, 'a', first + 5), 'catching-up');
+});
+
+test('the only voter that still has its disk reports no loss while another node has a longer log', async () => {
+  const { cluster, first } = await trimmed();
+  await damage(cluster, ['a'], first + 5);
+  cluster.kill('a');
+  await cluster.join('d');
+  await cluster.result(cluster.group('b').members.add({ id: 'd', url: 'http://d', role: 'voter' }));
+  await cluster.until('d has the value', () => cluster.disk('d').record(first + 5) !== undefined);
+  cluster.isLost = ({ message }) => message.type === 'teach';
+  for (const id of ['b', 'c']) await cluster.wipe(id, 'stopped');
+  for (const id of ['a', 'b', 'c']) await cluster.startNode(id);
+  await cluster.run(LAG_BELIEF_MS / 4);
+  assert.equal(cluster.group('a').members.list().members.length, 3);
+  assert.equal(await answerFor(cluster, 'a', first + 5), 'catching-up');
 });
 
 test('a read also repairs a record while all disks are short of space', async () => {

@@ -208,6 +208,30 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a damaged record is not lost while a member that the reader does not know yet might have it',
   ),
   scripted(
+    'a loss is reported by a node that has reason to doubt its members',
+    { 'loss-needs-current-members': [/\S+areUnchangedSince\(membersSince\)/, 'true'] },
+    'test/engine/holes.test.ts',
+    'a node reports no loss while it lacks the part of its log that added the other members',
+  ),
+  scripted(
+    'a loss is reported by a node that is learning its log again',
+    { 'lost-log-might-change-members': [/!replica.isLearningAgain/, 'true'] },
+    'test/engine/holes.test.ts',
+    'a node reports no loss while it lacks the part of its log that added the other members',
+  ),
+  scripted(
+    'a loss is reported although no voter has its disk',
+    { 'remaining-voters-confirm-loss': [/> 0/, '>= 0'] },
+    'test/engine/holes.test.ts',
+    'a node with a new disk reports no loss while the members that it has forgotten are down',
+  ),
+  scripted(
+    'a loss is reported although another node has a longer log',
+    { 'remaining-voters-confirm-loss': [/=== 0/, '>= 0'] },
+    'test/engine/holes.test.ts',
+    'the only voter that still has its disk reports no loss while another node has a longer log',
+  ),
+  scripted(
     'a record that no member can read ends the log before it',
     { 'loss-deletes-nothing': after('if (own.lacks !== null && lacking.size > 0) this.forgetBelow(end);') },
     'test/engine/holes.test.ts',
