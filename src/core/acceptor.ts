@@ -61,9 +61,9 @@ export class Acceptor {
     return { type: 'accepted', instance, ballot };
   }
 
-  /** The open instance was closed. Its vote is over, the promise remains. */
-  nextInstance(): void {
-    this.#vote = null;
+  /** The open instance was closed. Its vote is over, the promise remains. `stored` is the vote that the store has at the next one. */
+  nextInstance(stored: OwnVote | null): void {
+    this.#vote = stored;
   }
 
   toJSON(): object {

@@ -47,10 +47,10 @@ export interface ReplicaStart {
 
 /**
  * When a replica may vote and propose.
- * `from`: the store has lost closed instances, so they must be learned again first.
+ * `from`: the store has lost closed instances, so they must be learned again first. `vote` is the stored vote at `from`.
  * `never`: the store may have lost a vote or a promise, so the node must be re-admitted with a new store identity.
  */
-export type Voting = 'now' | { readonly from: InstanceId } | 'never';
+export type Voting = 'now' | { readonly from: InstanceId; readonly vote: OwnVote | null } | 'never';
 
 export type Input =
   /** The transport has verified the sender's name and store. */
@@ -397,11 +397,13 @@ export class Replica implements ProposerContext {
   #openNext(closed: InstanceId, checksum: number, now: Millis): void {
     this.#checksum = checksum;
     this.#open = closed + 1;
-    this.acceptor.nextInstance();
+    const vote = typeof this.#voting === 'object' && this.#voting.from === this.#open ? this.#voting.vote : null;
+    this.acceptor.nextInstance(vote);
     // The log has grown, so there are peers that agree with it.
     this.#dissenters.clear();
     this.#lag.advanced(this.#open, now);
     this.#openVote.closed();
+    if (vote !== null) this.#openVote.foundOnDisk(now, this.#peers.length > 0);
     this.#idleAskAt = now + IDLE_ASK_MS;
   }
 

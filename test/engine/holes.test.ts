@@ -118,6 +118,56 @@ test('the only voter that still has its disk reports no loss while another node 
   assert.equal(await answerFor(cluster, 'a', first + 5), 'catching-up');
 });
 
+test('a member that has lost its promise and a part of its log does not confirm a loss', async () => {
+  const { cluster, first } = await grown();
+  const { checkpoint } = cluster.disk('a');
+  for (const id of ['a', 'b']) cluster.kill(id);
+  for (const instance of [first + 5, checkpoint + 1]) await cluster.damageRecord('a', instance);
+  await cluster.damagePromise('a');
+  await cluster.wipe('c', 'stopped');
+  await cluster.startNode('a');
+  await cluster.startNode('c', ['a', 'b', 'c']);
+  await cluster.run(5000);
+  assert.equal(await answerFor(cluster, 'c', first + 5), 'catching-up');
+});
+
+test('a backup passes a hole while the members change', async () => {
+  const { cluster, first } = await trimmed({ delayMs: () => 5 });
+  await damage(cluster, cluster.ids, first + 5);
+  await cluster.run(130_000);
+  let change: Promise<unknown> | undefined;
+  for (const moment of [0, 1, 2, 3]) {
+    let requests = 0;
+    cluster.onSent = ({ from, message }) => {
+      if (from === 'b' && message.type === 'log-request' && requests++ === moment)
+        change = cluster.group(cluster.master).members.update('c', { url: `http://c${requests}` });
+    };
+    await backupOf(cluster, 'b');
+    await cluster.result(change ?? assert.fail('the backup has asked no member'));
+  }
+});
+
+test('writes continue after a power cut during a write, when two nodes each have another damaged record', async () => {
+  const cluster = await Cluster.start({ leaseMs: 4000 });
+  const [, ofA = 0, ofB = 0] = await post(cluster, 6);
+  await cluster.run(500);
+  const open = cluster.group('a').log.lastChosen + 1;
+  cluster.isLost = ({ message }) => message.type === 'accepted';
+  void cluster
+    .group(cluster.master)
+    .proposals.submit({ machine: 'log', ...jsonDraft('last') })
+    .catch(String);
+  await cluster.until('all have voted', () => cluster.ids.every((id) => cluster.disk(id).record(open) !== undefined));
+  for (const id of cluster.ids) cluster.kill(id);
+  cluster.isLost = () => false;
+  await cluster.damageRecord('a', ofA);
+  await cluster.damageRecord('b', ofB);
+  for (const id of cluster.ids) await cluster.startNode(id);
+  await cluster.until('a is ready', () => isReady(cluster, 'a'));
+  await post(cluster, 1);
+  assert.deepEqual(await valuesAt(cluster, 'a', open), ['log']);
+});
+
 test('a read also repairs a record while all disks are short of space', async () => {
   const { cluster, first } = await trimmed();
   await damage(cluster, ['a'], first + 5);

@@ -25,6 +25,7 @@ test('an empty store starts at instance 0 and may vote', () => {
     open: 0,
     firstReadable: 0,
     through: -1,
+    formerOpen: 0,
     vote: null,
     voting: 'now',
     lostVote: null,
@@ -44,15 +45,25 @@ test('after a chosen value the next instance is open, without a vote', () => {
 
 test('a node with a missing entry learns it again before it votes', () => {
   const damage = [{ instance: 4, hidesVote: false, detail: 'checksum' }];
-  assert.deepEqual(startingPoint(stored(record(7, false), damage), null), {
+  assert.deepEqual(startingPoint(stored(record(6, true), damage), null), {
     open: 4,
     firstReadable: 0,
-    through: 7,
+    through: 6,
+    formerOpen: 7,
     vote: null,
-    voting: { from: 8 },
+    voting: { from: 7, vote: null },
     lostVote: null,
     lostLog: 'checksum',
   });
+});
+
+test('a node that has learned its missing entries again reports its last vote', () => {
+  const damage = [{ instance: 4, hidesVote: false, detail: 'checksum' }];
+  const { open, vote, voting } = startingPoint(stored(record(7, false), damage), null);
+  const node = new ReplicaHarness({ open, vote, voting });
+  node.step({ type: 'install', instance: 6, checksum: 0, membership: votersNamed('a', 'b', 'c') });
+  const out = node.deliver('b', { type: 'prepare', instance: 7, ballot: ballot(9, 'b') });
+  assert.equal(messageTo('b', 'promised', out).vote?.value.id, 'v7');
 });
 
 test('a node that has deleted its copy of a group only votes again after a checkpoint', () => {

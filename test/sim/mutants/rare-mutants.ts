@@ -215,7 +215,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a loss is reported by a node that is learning its log again',
-    { 'lost-log-might-change-members': [/!replica.isLearningAgain/, 'true'] },
+    { 'lost-log-might-change-members': [/\S+formerOpen/, '0'] },
     'test/engine/holes.test.ts',
     'a node reports no loss while it lacks the part of its log that added the other members',
   ),
@@ -230,6 +230,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     { 'remaining-voters-confirm-loss': [/=== 0/, '>= 0'] },
     'test/engine/holes.test.ts',
     'the only voter that still has its disk reports no loss while another node has a longer log',
+  ),
+  scripted(
+    'a node forgets its last vote while it is learning its log again',
+    { 'vote-outlives-damage': [/\(vote\)/, '(null)'] },
+    'test/engine/startup.test.ts',
+    'a node that has learned its missing entries again reports its last vote',
   ),
   scripted(
     'a record that no member can read ends the log before it',

@@ -43,7 +43,7 @@ export class PeerLogs {
   /** Returns false if the log of this node changes the members from this instance on, or if a part that it has lost might. */
   areUnchangedSince(instance: InstanceId): boolean {
     const { replica } = this.#group.loop;
-    return replica !== null && !replica.isLearningAgain && replica.membership.version < instance;
+    return replica !== null && replica.open >= this.#group.tracker.formerOpen && replica.membership.version < instance;
   }
 
   /**

@@ -48,6 +48,8 @@ export class PeerTracker {
   lostVote: string | null = null;
   /** Which closed instances the store had lost at the start, or null. */
   lostLog: string | null = null;
+  /** See StartingPoint. */
+  formerOpen: InstanceId = 0;
   /** The group id recorded in the store. */
   storedGid: string | null = null;
   /** The protocol recorded in the store. */
