@@ -5,6 +5,7 @@ import { createServer, type IncomingMessage, request, type Server, type ServerRe
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
+import { ignoreLateErrors } from '../../packages/client/src/http-fetch.js';
 
 type Fault = 'lose-answer' | 'replace-answer' | 'hold-request' | 'send-copy';
 
@@ -68,7 +69,7 @@ export class FaultProxy {
 
   async #forward({ method = 'GET', url = '/', headers }: IncomingMessage, body: Buffer): Promise<IncomingMessage> {
     const { hostname, port } = this.#target;
-    const forwarded = request({ hostname, port, method, path: url, headers });
+    const forwarded = request({ hostname, port, method, path: url, headers }).once('socket', ignoreLateErrors);
     forwarded.end(body);
     const [answered] = (await once(forwarded, 'response')) as [IncomingMessage];
     return answered;

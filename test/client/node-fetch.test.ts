@@ -93,3 +93,17 @@ test('an address that is refused is not repeated with its password', () => {
     );
   }
 });
+
+test('a server that answers a large request early and resets the connection does not end the process', async (t) => {
+  const server = createTcpServer((socket) =>
+    socket.once('data', () => {
+      socket.write('HTTP/1.1 413 Content Too Large\r\nContent-Length: 2\r\n\r\nno');
+      socket.resetAndDestroy();
+    }),
+  );
+  // The body must be too large for the buffers of the kernel.
+  const body = Buffer.alloc(32 * 1024 * 1024);
+  const answer = await httpFetch()?.(`http://${await urlOf(t, server)}`, { method: 'POST', body });
+  assert.deepEqual([answer?.status, await answer?.text()], [413, 'no']);
+  await new Promise(setImmediate);
+});

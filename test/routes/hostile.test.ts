@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, it } from 'node:test';
+import { ignoreLateErrors } from '../../packages/client/src/http-fetch.js';
 import { type ServedNode, serveNode, VALUE_BYTES_MAX } from './served-node.js';
 
 describe('hostile clients', () => {
@@ -101,7 +102,7 @@ describe('hostile clients', () => {
           resolve({ status: response.statusCode, body });
         },
       );
-      sent.on('error', reject);
+      sent.on('error', reject).once('socket', ignoreLateErrors);
       for (let n = 0; n < 40; n += 1) sent.write(Buffer.alloc(VALUE_BYTES_MAX * 64));
       sent.end();
     });

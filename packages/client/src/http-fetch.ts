@@ -15,10 +15,16 @@ interface Incoming {
   off(event: string, listener: () => void): void;
 }
 
+interface Socket {
+  on(event: 'error', listener: () => void): void;
+  off(event: 'error', listener: () => void): void;
+}
+
 interface Outgoing {
   readonly socket: { readonly connecting: boolean; readonly secureConnecting?: boolean } | null;
   on(event: 'error', listener: (error: Error) => void): void;
   once(event: 'close', listener: () => void): void;
+  once(event: 'socket', listener: (socket: Socket) => void): void;
   destroy(): void;
   end(body?: string | Uint8Array): void;
 }
@@ -81,14 +87,26 @@ function send(
     const isConnected = socket !== null && !socket.connecting && socket.secureConnecting !== true;
     const cause = Object.assign(new Error('cut'), isConnected ? {} : { code: NOT_CONNECTED });
     reject(new TypeError('fetch failed', { cause }));
-    // The socket would emit an error that is passed here, and after a complete answer it has no listener for that.
     request.destroy();
   };
   signal?.addEventListener('abort', cut);
   request.once('close', () => signal?.removeEventListener('abort', cut));
   request.on('error', (cause) => reject(new TypeError('fetch failed', { cause })));
+  request.once('socket', ignoreLateErrors);
   request.end(body);
 }
+
+/**
+ * If a connection is reset after the answer, while the body is still being sent, Node.js 20 removes its own listener from the
+ * socket before it emits the error. That would end the process.
+ */
+export function ignoreLateErrors(socket: Socket): void {
+  // The socket may have had a request before.
+  socket.off('error', ignore);
+  socket.on('error', ignore);
+}
+
+function ignore(): void {}
 
 function lengthOf(body: string | Uint8Array | undefined): Readonly<Record<string, string>> {
   if (body === undefined) return {};
@@ -101,7 +119,7 @@ const encoder = new TextEncoder();
 function responseOf(answer: Incoming, signal: RequestInit['signal']): Response {
   const { statusCode: status, headers } = answer;
   // Readers are told by `errored`.
-  answer.on('error', () => undefined);
+  answer.on('error', ignore);
   const read = (): Promise<{ readonly done: boolean; readonly value?: Uint8Array }> => next(answer, signal);
   const response = {
     status,
