@@ -2,7 +2,9 @@
 #   export PAXMESH_CLUSTER_SECRET=$(openssl rand -hex 32) PAXMESH_TOKEN=$(openssl rand -hex 24)
 #   docker compose -f deploy/compose.pool.yaml up --build --detach
 #   docker compose -f deploy/compose.pool.yaml exec paxmesh paxmesh status
-#   docker compose -f deploy/compose.pool.yaml up --detach --scale paxmesh=5
+# Compose would replace all processes at once. To deploy one at a time, repeat these two commands for each old container:
+#   docker compose -f deploy/compose.pool.yaml up --build --detach --wait --no-recreate --scale paxmesh=4
+#   docker stop OLD && docker rm OLD
 name: paxmesh-pool
 
 x-redis: &redis
@@ -10,7 +12,7 @@ x-redis: &redis
   # A Redis that forgets an acknowledged write would break the cluster, so the nodes refuse one without these settings.
   command: >-
     redis-server --save "" --appendonly yes --appendfsync always --no-appendfsync-on-rewrite no
-    --aof-load-truncated no --maxmemory-policy noeviction
+    --aof-load-truncated no --maxmemory-policy noeviction --maxmemory 1gb
   restart: unless-stopped
   healthcheck:
     test: [CMD, redis-cli, ping]

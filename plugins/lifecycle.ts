@@ -17,6 +17,8 @@ declare module 'fastify' {
 /** Time for busy clients to receive `draining` and `Connection: close` before idle connections are closed. */
 const LINGER_MS = 150;
 const IDLE_CHECK_MS = 50;
+/** A node of a pool has already waited for its turn, and its vote and its values stay in Redis for the next process. */
+const POOL_HANDOVER_MS = 1000;
 
 class Lifecycle {
   readonly #waiting = new Set<() => void>();
@@ -70,8 +72,9 @@ export default fp(
     let idle: NodeJS.Timeout | undefined;
     let late: NodeJS.Timeout | undefined;
     app.addHook('preClose', async () => {
-      const hasLeft = await app.node.leave(HANDOVER_MS_MAX);
-      await app.node.drain(DRAIN_MS_MAX, hasLeft ? HANDOVER_MS_MAX : 0);
+      const handoverMs = app.pool === undefined ? HANDOVER_MS_MAX : POOL_HANDOVER_MS;
+      const hasLeft = await app.node.leave(handoverMs);
+      await app.node.drain(DRAIN_MS_MAX, hasLeft ? handoverMs : 0);
       lifecycle.wakeAll();
       if (hasClients) await pause(LINGER_MS);
       // The server closes idle connections only once. Others become idle later.

@@ -22,7 +22,7 @@ interface Readiness {
 }
 
 /** Causes that lie with other nodes. */
-const PASSING: readonly (string | null)[] = ['no-quorum', 'catching-up'];
+export const PASSING: readonly (string | null)[] = ['no-quorum', 'catching-up'];
 const CHECK_MS = 1000;
 
 export default fp(

@@ -22,17 +22,16 @@ import {
 import { describeRange } from '../engine/ranges.js';
 import { nodeAt } from '../node/discovery.js';
 import { warnOfMissingPackages } from '../node/missing-packages.js';
+import { checkPool, recordCluster } from '../node/pool/new-record.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
 import { createStore } from '../store/open-store.js';
 import { type Command, CommandFailed, parse, print, UsageError } from './command.js';
-import { readStoreSettings, STORE_OPTIONS } from './store-settings.js';
+import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
 
 const INTERRUPTED = 'paxmesh recover has filled this store only in part; empty it, and run the command again';
 const KEEP_STORES = 'other stores might have the missing instances; keep them, and name all of them with --from';
 
-interface Wanted {
-  readonly node: string;
-  readonly store: string;
+interface Wanted extends StoreSettings {
   readonly url: string | null;
   readonly isCopy: boolean;
   /** The only group to recover, or null. */
@@ -153,7 +152,9 @@ async function reading<Result>(
 
 /** Opens the store as a node does, which stops other processes that use it before anything is written. */
 async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
-  const { node, from } = wanted;
+  const { node, from, stores } = wanted;
+  const records = { stores, isWholePool: stores.size > 1 };
+  if (wanted.group === null) await checkPool(records, false);
   const store: LogStore = await createStore(wanted.store, { node, allowUnsafe });
   const lostVotes = (detail: string | null): GroupWrites => ({
     group: WHOLE_STORE,
@@ -182,6 +183,8 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
         writes: group === MAIN ? [...writes, ...done.places] : writes,
       }),
     );
+    const gid = done.groups.find(({ recovery }) => recovery.group === MAIN)?.recovery.after.gid ?? null;
+    if (gid !== null) await recordCluster(records, gid);
     // Groups that are not in this store are lost, so their votes no longer matter.
     await store.commit([lostVotes(null), ...commit]);
     return done;

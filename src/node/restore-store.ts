@@ -1,14 +1,21 @@
 // Restores a backup into the empty store of a node that does not run.
 import { randomBytes } from 'node:crypto';
 import { StoreUnusable } from '../engine/errors.js';
-import { type RestoredGroup, type RestoreOptions, restoreBackup } from '../engine/offline/restore-backup.js';
+import {
+  mustBeEmpty,
+  type RestoredGroup,
+  type RestoreOptions,
+  restoreBackup,
+} from '../engine/offline/restore-backup.js';
+import { MAIN } from '../state/system/groups.js';
 import { createStore, type StoreOptions } from '../store/open-store.js';
 import type { Config } from './config/config.js';
 import { warnOfMissingPackages } from './missing-packages.js';
+import { checkPool, recordCluster } from './pool/new-record.js';
 
 /** `config`: the settings of the node. Throws StoreUnusable, SnapshotDamaged and PaxmeshError. */
 export async function restoreStore(
-  { node: id, store: address, members, urlAdvertised, allowUnsafeStore: allowUnsafe }: Config,
+  { node: id, store: address, pool, members, urlAdvertised, allowUnsafeStore: allowUnsafe }: Config,
   backup: AsyncIterable<Uint8Array>,
   { erasure, ...options }: Pick<StoreOptions, 'disk'> & Pick<RestoreOptions, 'erasure'> = {},
 ): Promise<readonly RestoredGroup[]> {
@@ -17,12 +24,17 @@ export async function restoreStore(
     // Opening a store in Redis would stop the node that uses it. Whatever else is wrong, opening it reports that.
     const found = await store.inspect().catch(() => null);
     if (found?.inUse) throw new StoreUnusable(`the store of ${id} is in use by a running node: stop it first`);
+    const records = { stores: pool?.stores ?? new Map([[id, address]]), isWholePool: pool !== null };
+    await checkPool(records, pool !== null);
     const { identity, epoch } = await store.open();
+    await mustBeEmpty(store);
+    const gid = newGid();
+    await recordCluster(records, gid);
     const restored = await restoreBackup(store, backup, {
       self: { id, url: members.find((member) => member.id === id)?.url ?? urlAdvertised },
       storeId: identity,
       others: members.filter((member) => member.id !== id),
-      newGid: () => randomBytes(8).toString('hex'),
+      newGid: (group) => (group === MAIN ? gid : newGid()),
       nowMs: Date.now(),
       erasure,
     });
@@ -33,4 +45,8 @@ export async function restoreStore(
   } finally {
     await store.close();
   }
+}
+
+function newGid(): string {
+  return randomBytes(8).toString('hex');
 }

@@ -15,7 +15,12 @@ interface Standin {
 }
 
 /** A node that has the key `a` with its own name as the value. `gid`: the cluster that it belongs to. */
-async function standIn(name: string, gid: string, members: () => readonly string[] = () => []): Promise<Standin> {
+async function standIn(
+  name: string,
+  gid: string,
+  members: () => readonly string[] = () => [],
+  more = {},
+): Promise<Standin> {
   const asked: string[] = [];
   const server: Server = createServer(({ url = '' }, answer) => {
     const { pathname, searchParams } = new URL(url, 'http://node');
@@ -29,7 +34,7 @@ async function standIn(name: string, gid: string, members: () => readonly string
       return;
     }
     answer.setHeader('content-type', 'application/json');
-    const list = { members: members().map((member) => ({ url: member })) };
+    const list = { members: members().map((member) => ({ url: member })), ...more };
     answer.end(JSON.stringify(pathname.endsWith('/members') ? list : name));
   });
   server.listen(0, '127.0.0.1');
@@ -67,19 +72,24 @@ test('a client goes on with members that it was not told of, and not with a node
   assert.equal(foreign.asked.length, 1);
 });
 
-test('a client that was told of an address with a path does not look for others', async (t) => {
-  const node = await standIn('node', 'gid-1', () => [other.url]);
-  const other = await standIn('other', 'gid-1');
-  t.after(() => {
-    for (const each of [node, other]) each.close();
+for (const [what, path, more] of [
+  ['an address with a path', '/paxmesh', {}],
+  ['a pool', '', { pool: true }],
+] as const) {
+  test(`a client that was told of ${what} does not use other addresses`, async (t) => {
+    const node = await standIn('node', 'gid-1', () => [other.url], more);
+    const other = await standIn('other', 'gid-1');
+    t.after(() => {
+      for (const each of [node, other]) each.close();
+    });
+    const paxmesh = new Paxmesh({ urls: node.url + path });
+    skipToMembers(t);
+    while (!node.asked.some((path) => path.endsWith('/members'))) {
+      await paxmesh.kv.get('a');
+      await pause(100);
+    }
+    node.close();
+    await assert.rejects(paxmesh.kv.get('a', { timeoutMs: 500 }), { code: 'unreachable' });
+    assert.deepEqual(other.asked, []);
   });
-  const paxmesh = new Paxmesh({ urls: `${node.url}/paxmesh` });
-  skipToMembers(t);
-  while (!node.asked.some((path) => path.endsWith('/members'))) {
-    await paxmesh.kv.get('a');
-    await pause(100);
-  }
-  node.close();
-  await assert.rejects(paxmesh.kv.get('a', { timeoutMs: 500 }), { code: 'unreachable' });
-  assert.deepEqual(other.asked, []);
-});
+}

@@ -7,34 +7,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Load } from './load.js';
 import { eventually, type NodeProcess, pause } from './node-process.js';
-import { loadOn, poolOf, type TestPool, urlsOf } from './pool.js';
+import { loadOn, poolOf, storeOf, untilUnready, urlsOf, useMachine } from './pool.js';
 import { verify } from './verify.js';
 
-/** With HALTS, it can't apply a command. With WAITS_FOR, it can't read its checkpoint until that file exists. */
-const MACHINE = `
-import { existsSync } from 'node:fs';
-import { Halt } from 'paxmesh';
-export const odd = () => ({
-  name: 'odd',
-  apply() {
-    if (process.env.HALTS) throw new Halt('this version is too old');
-    return { result: null };
-  },
-  snapshot: () => [Buffer.from('x')],
-  async restore(parts) {
-    for await (const _ of parts);
-    while (!existsSync(process.env.WAITS_FOR ?? '.')) await new Promise((resolve) => setTimeout(resolve, 50));
-    return () => {};
-  },
-});`;
-
-function withMachine({ directory }: TestPool): Record<string, string> {
-  writeFileSync(join(directory, 'odd.mjs'), MACHINE);
-  return { PAXMESH_MACHINES: join(directory, 'odd.mjs'), PAXMESH_TIMEOUT_MS: '20000' };
-}
-
-const command = ({ url }: NodeProcess) =>
-  fetch(`${url}/v1/groups/main/proposals`, { method: 'POST', headers: { 'paxmesh-machine': 'odd' }, body: 'x' });
 const failuresOf = (load: Load) => load.calls.filter(({ outcome }) => outcome.type !== 'acknowledged');
 
 for (const nodes of [3, 1]) {
@@ -60,20 +35,23 @@ for (const nodes of [3, 1]) {
 
 test('a process that stops keeps its node while another one takes long to read its state', async (t) => {
   const pool = await poolOf(t, 3);
-  const settings = withMachine(pool);
+  const settings = await pool.withMachine();
   const [first = assert.fail(), second = assert.fail(), third = assert.fail()] = await pool.start(3, settings);
   await pool.untilReady();
-  assert.equal((await command(first)).status, 201);
+  await useMachine(first);
   assert.ok((await fetch(`${first.url}/v1/groups/main/checkpoints`, { method: 'POST' })).ok);
   const WAITS_FOR = join(pool.directory, 'read');
   const [slow = assert.fail()] = await pool.start(1, { ...settings, WAITS_FOR });
   const load = loadOn(t, [third.url, slow.url]);
   await first.stop();
   await eventually('the slow process has a node', () => slow.log.includes('node-claimed'));
+  const next = await pool.launch(settings);
+  await untilUnready(next, /node . is starting/);
   const stopped = second.stop();
   // Longer than it would wait for a node that is missing for another reason.
   await pause(17_000);
   await load.progress(10);
+  assert.equal(await next.isReady(), false, 'the deploy must not continue yet');
   writeFileSync(WAITS_FOR, '');
   await stopped;
   await load.progress(10);
@@ -83,14 +61,53 @@ test('a process that stops keeps its node while another one takes long to read i
 
 test('a halted node goes to a process that is waiting', async (t) => {
   const pool = await poolOf(t, 3);
-  const settings = withMachine(pool);
+  const settings = await pool.withMachine();
   const [[halting = assert.fail()], [other = assert.fail()]] = await Promise.all([
-    pool.start(1, { ...settings, HALTS: 'yes' }),
+    pool.start(1, { ...settings, FAULT: 'halt' }),
     pool.start(2, settings),
   ]);
   const [spare = assert.fail()] = await pool.start(1, settings);
-  assert.equal((await command(other)).status, 201);
+  await useMachine(other);
   await eventually('the node has changed hands', () => spare.log.includes('node-claimed'));
   await pool.untilReady();
-  assert.equal((await command(halting)).status, 201);
+  await useMachine(halting);
+});
+
+test('a bad deploy stalls with two nodes that serve, and a rollback brings the third back', async (t) => {
+  const pool = await poolOf(t, 3, { servers: 1 });
+  const settings = await pool.withMachine();
+  const [first = assert.fail(), second = assert.fail(), third = assert.fail()] = await pool.start(3, settings);
+  await pool.untilReady();
+  await useMachine(first);
+  assert.ok((await fetch(`${first.url}/v1/groups/main/checkpoints`, { method: 'POST' })).ok);
+  await pool.servers[0]?.call('ACL', 'SETUSER', 'new', 'on', 'nopass', '~*', '+@all', '-setrange');
+  for (const [mistake, why] of [
+    [{ PAXMESH_STORE: storeOf(pool.servers).replace('//', '//new:x@') }, /ACL SETUSER new \+setrange/],
+    [{ PAXMESH_STORE: `${storeOf(pool.servers)}/5` }, /node c is running, but not from/],
+    [{ PAXMESH_MACHINES: '' }, /machine odd, but this process lacks/],
+    [{ PAXMESH_URL_ADVERTISED: 'http://127.0.0.1:9' }, /reports that this process does not answer/],
+  ] as const) {
+    const mistaken = await pool.launch({ ...settings, ...mistake });
+    await untilUnready(mistaken, new RegExp(`"detail":"process/settings: [^"]*${why.source}`));
+    await mistaken.kill();
+  }
+  assert.doesNotMatch(String(await pool.servers[0]?.call('INFO', 'keyspace')), /db5/);
+
+  // This fault only shows when a node starts.
+  const bad = { ...settings, FAULT: 'halt' };
+  const [failing = assert.fail()] = await pool.start(1, bad);
+  const load = loadOn(t, [third.url]);
+  await first.stop();
+  await untilUnready(failing, /has failed to start.*this version is too old/);
+  const stopped = second.stop();
+  await eventually('the second process says why it stays', () => second.log.includes('waits-for-node'));
+  await load.progress(10);
+  await pool.start(1, settings);
+  await stopped;
+  await load.progress(10);
+  await load.finish();
+  assert.deepEqual(failuresOf(load), []);
+  await untilUnready(failing, /has failed to start/);
+  await Promise.all(pool.nodes.map((each) => each.stop()));
+  assert.doesNotMatch(third.log, /waits-for/);
 });

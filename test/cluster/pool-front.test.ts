@@ -26,6 +26,8 @@ test('a process without a node keeps to tokens and their limits, and has metrics
   const statusOf = async (method: string, token: string) =>
     (await fetch(`${url}/v1/groups/main`, { method, headers: { authorization: `Bearer ${token}` } })).status;
   assert.deepEqual([await statusOf('GET', 'wrong'), await statusOf('DELETE', 'secret')], [401, 403]);
+  assert.equal((await fetch(`${url}/v1/node`, { headers: { 'paxmesh-hops': '2' } })).status, 401);
+  assert.doesNotMatch(await (await fetch(`${url}/pool/report`)).text(), /"gid"/);
   await eventually('the quota is used up', async () => (await statusOf('GET', 'secret')) === 429);
   const socket = new WebSocket(`${url.replace('http', 'ws')}/v1/socket`);
   const [, refusal] = await once(socket, 'unexpected-response');
@@ -66,6 +68,11 @@ test('feeds that are passed on end with a reason, and web pages can read why no 
   };
   assert.deepEqual(await ask('OPTIONS'), [204, ORIGIN]);
   assert.deepEqual(await ask('POST'), [503, ORIGIN]);
+  const outcomes = [await post(staying.url, '1', null), await post(staying.url, '1', 'key')];
+  assert.deepEqual(
+    outcomes.map(({ type }) => type),
+    ['none', 'unknown'],
+  );
 });
 
 test('a process without a node drops the requests that arrived during a long pause', async (t) => {
@@ -130,6 +137,7 @@ test('the commands in the documentation start a pool, deploy it, and read it in 
   const script = `set -e
     trap 'kill -9 $(jobs -p); redis-cli -p 8001 shutdown' EXIT
     ${blocks('without-disks', 'Try it')}
+    curl -H "authorization: Bearer $PAXMESH_TOKEN" http://127.0.0.1:8084/v1/groups/main/retention
     until redis-cli -p 8001 KEYS '*' | grep -q 'a}:entries'; do sleep 0.1; done
     ${blocks('redis', 'Read it with redis-cli')}`
     .replace(/\b80(01|8\d)\b/g, (port) => String(first + (port === '8001' ? 0 : Number(port) - 8080)))
@@ -137,4 +145,6 @@ test('the commands in the documentation start a pool, deploy it, and read it in 
     .replace(/^ *redis-server/m, process.env['REDIS_SERVER'] ?? '$&');
   const { stdout } = await promisify(execFile)('bash', ['-c', script], { cwd: directory, env: cleanEnvironment() });
   assert.match(stdout, /"items":.*hello.*"members":.*\nvalue\n[^\n]*hello.*\nstate\nready\n/s);
+  assert.ok(stdout.includes(`"keepBytes":${Math.floor(2 ** 30 / 4 / 3)}`), 'the nodes divide a quarter of maxmemory');
+  assert.doesNotMatch(stdout, /single failure domain/);
 });

@@ -40,4 +40,5 @@ test('in a pool, each status has the address of the process that has claimed a n
   const views = [await get('/groups/main'), ...(await get('/groups')).groups, ...nodes[0].groups];
   const urls = [...nodes, ...views.flatMap(({ members }) => members)].map(({ url }) => url);
   assert.deepEqual(new Set(urls), new Set([claimed]));
+  assert.equal((await get('/groups/main/members')).pool, true);
 });

@@ -204,7 +204,8 @@ export class Nodes {
     };
     exchange(this.#options.fetch, request).then(
       (answer) => {
-        const urls = jsonIn<Members>(answer).members.map((member) => member.url);
+        const { members, pool } = jsonIn<Members>(answer);
+        const urls = pool === true ? [] : members.map((member) => member.url);
         this.#others = urls.filter((each) => mayFollow(url, each) && !this.#options.urls.includes(each));
       },
       // Keeps the known members. The client asks again in a minute.

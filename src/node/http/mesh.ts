@@ -49,7 +49,7 @@ export default fp<MeshPluginOptions>(
 );
 
 /** True also where none is asked for. A resumed session counts as authorized even if it never had a certificate. */
-function presentedCertificate(socket: Socket): boolean {
+export function presentedCertificate(socket: Socket): boolean {
   if (!(socket instanceof TLSSocket)) return true;
   if (!socket.authorized) return !socket.authorizationError;
   return Object.keys(socket.getPeerCertificate()).length > 0;

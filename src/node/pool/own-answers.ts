@@ -1,30 +1,38 @@
-// What a process answers without a node: health checks, its metrics, and why no node can take a request.
+// What a process answers without a node: health checks, its metrics, questions of other processes, and why no node can take a request.
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import type { FastifyInstance, FastifyReply } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { allowOrigins } from '../../../plugins/cors.js';
 import { PaxmeshError } from '../../engine/errors.js';
-import type { ReadyCheck } from '../../engine/views.js';
 import { collect, type Metric, PROMETHEUS_TYPE, textOf } from '../../http/prometheus.js';
 import { PROBLEM_TYPE, problemJson } from '../../http/schemas/problem.js';
-import { PROCESS_HEADER } from './upstream.js';
+import { presentedCertificate } from '../http/mesh.js';
+import type { Readiness } from './pool-readiness.js';
+import { type Asking, REQUIREMENTS_PATH, type Requirements } from './preflight.js';
+import { PROOF_HEADER, type ProcessAddress } from './proofs.js';
+import { HOPS_HEADER, REPORT_PATH, type Report } from './upstream.js';
 
 const WITHOUT_CORS = { config: { cors: false, isEssential: true } };
 
 export interface OwnFacts {
-  readonly process: string;
   readonly origins: readonly string[];
   readonly metrics: readonly Metric[];
-  /** `failed` is the check that makes this process unready. */
-  readiness(): { readonly checks: readonly ReadyCheck[]; readonly failed: ReadyCheck | undefined };
+  readiness(): Readiness;
+  /** See Proofs.answer. */
+  prove(challenge: string): string | null;
+  report(): Report;
+  /** Resolves with null if this process has no node. */
+  requirements(asking: Asking): Promise<Requirements | null>;
 }
 
 export class OwnAnswers {
   readonly #app: FastifyInstance;
   readonly #refusals = new WeakMap<IncomingMessage, PaxmeshError>();
+  readonly #proved = new WeakSet<Socket>();
 
   /** `app` must not have routes yet. */
-  constructor(app: FastifyInstance, { process, origins, metrics, readiness }: OwnFacts) {
+  constructor(app: FastifyInstance, { origins, metrics, readiness, prove, report, requirements }: OwnFacts) {
     this.#app = app;
     app.register(async (scope) => {
       await allowOrigins(scope, origins);
@@ -35,12 +43,23 @@ export class OwnAnswers {
         else refuse(reply, refusal);
       });
       scope.setNotFoundHandler((_request, reply) => reply.code(404).send());
-      const probe = (url: string, handler: (request: unknown, reply: FastifyReply) => unknown): void => {
+      const probe = (url: string, handler: (request: FastifyRequest, reply: FastifyReply) => unknown): void => {
         scope.get(url, handler);
         // By default, HAProxy uses this method for its health checks.
         scope.options(url, WITHOUT_CORS, handler);
       };
-      probe('/livez', (_request, reply) => reply.header(PROCESS_HEADER, process).send({ live: true }));
+      probe('/livez', ({ headers, socket }, reply) => {
+        const proof = prove(String(headers[PROOF_HEADER]));
+        if (proof !== null) {
+          this.#proved.add(socket);
+          reply.header(PROOF_HEADER, proof);
+        }
+        return reply.send({ live: true });
+      });
+      scope.get(REPORT_PATH, report);
+      scope.get<{ Querystring: ProcessAddress }>(REQUIREMENTS_PATH, ({ query: { process, url }, socket }) =>
+        requirements({ process, url, hasCertificate: presentedCertificate(socket) }),
+      );
       probe('/readyz', (_request, reply) => {
         const { checks, failed } = readiness();
         if (failed === undefined) return reply.send({ ready: true, checks });
@@ -52,6 +71,19 @@ export class OwnAnswers {
         return text(textOf(metrics.map((metric) => collect(metric))));
       });
     });
+  }
+
+  /** Returns whether another process of the pool has proved the cluster secret on this connection. */
+  isProved(socket: Socket): boolean {
+    return this.#proved.has(socket);
+  }
+
+  /** Returns whether this process answers the path itself, even if it has a node. */
+  has(path: string | null, { socket, headers }: IncomingMessage): boolean {
+    if (path === '/livez' || path === '/readyz') return true;
+    if (path !== REPORT_PATH && path !== REQUIREMENTS_PATH) return false;
+    // The requests of clients arrive on the same connections when they are passed on.
+    return this.isProved(socket) && headers[HOPS_HEADER] === undefined;
   }
 
   answer(raw: IncomingMessage, response: ServerResponse): void {

@@ -1,0 +1,52 @@
+// `restore` and `recover` give a cluster a new id. They record it in each Redis of the pool before the store gets it, so an
+// interrupted command never leaves two clusters that could both run.
+import type { NodeId } from '../../core/ids.js';
+import { StoreUnusable } from '../../engine/errors.js';
+import type { RedisClaims } from '../../store/redis/claims.js';
+import { recordOf, sizeIn } from './pool-record.js';
+
+export interface NewRecordOptions {
+  /** The Redis of each node that the command knows. */
+  readonly stores: ReadonlyMap<NodeId, string>;
+  /** False if the store might be that of a named node, or only one of a pool. It then only gets a record if it has one. */
+  readonly isWholePool: boolean;
+}
+
+/** Throws StoreUnusable unless every Redis answers, and no process runs. `mustBeEmpty`: no node may have a cluster. */
+export async function checkPool(options: NewRecordOptions, mustBeEmpty: boolean): Promise<void> {
+  await inEachRedis(options, async (redis, node) => {
+    if (await redis.hasProcess())
+      throw new StoreUnusable(
+        `Redis at ${redis.label} is in use by a running process of the pool: stop all of them first`,
+      );
+    if (mustBeEmpty && (await redis.hasCluster(node))) {
+      throw new StoreUnusable(
+        `node ${node} in Redis at ${redis.label} already has data; restore into empty Redis servers, or delete the keys ${redis.keyOf(node, '*')}`,
+      );
+    }
+    // The script fails on a server that takes no writes, although it changes nothing here.
+    if (options.isWholePool) await redis.look(node, { record: null, changes: new Map(), served: '' });
+  });
+}
+
+/** Throws StoreUnusable. */
+export async function recordCluster(options: NewRecordOptions, gid: string): Promise<void> {
+  await inEachRedis(options, async (redis, node) => {
+    if (options.isWholePool) return redis.writeRecord(node, recordOf(gid, options.stores.size));
+    const former = await redis.readRecord(node);
+    if (former !== null) await redis.writeRecord(node, recordOf(gid, sizeIn(former)));
+  });
+}
+
+async function inEachRedis(
+  { stores }: NewRecordOptions,
+  work: (redis: RedisClaims, node: NodeId) => Promise<void>,
+): Promise<void> {
+  for (const [node, store] of stores) {
+    if (!store.startsWith('redis')) continue;
+    // Commands on files don't need the library.
+    const { RedisClaims } = await import('../../store/redis/claims.js');
+    const redis = new RedisClaims(store, 'command');
+    await work(redis, node).finally(() => redis.close());
+  }
+}

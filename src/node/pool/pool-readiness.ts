@@ -1,0 +1,92 @@
+// Whether a process of a pool is ready. A platform stops an old process for each new one that is, so it takes more to become ready
+// than to stay so.
+import type { FastifyInstance } from 'fastify';
+import { PASSING } from '../../../plugins/readiness.js';
+import type { ReadyCheck } from '../../engine/views.js';
+import { MAIN } from '../../state/system/groups.js';
+import type { Pool } from './pool.js';
+import type { Preflight } from './preflight.js';
+
+const LEAVING: ReadyCheck = { name: 'process', ok: false, code: 'draining', detail: 'this process will stop soon' };
+const STARTING: ReadyCheck = { name: 'process', ok: false, code: 'catching-up', detail: 'this process is starting' };
+
+/** What this process has at the moment. */
+export interface Running {
+  /** The API of its node, or null. */
+  readonly app: FastifyInstance | null;
+  readonly isOwnReady: boolean;
+  readonly certificate: ReadyCheck | undefined;
+}
+
+export interface Readiness {
+  readonly checks: readonly ReadyCheck[];
+  /** The check that makes this process unready. */
+  readonly failed: ReadyCheck | undefined;
+}
+
+export class PoolReadiness {
+  /** Set once this process has been ready. */
+  hasServed = false;
+  /** Set from when a node has failed to start in this process until one is ready in it. */
+  startFailure: ReadyCheck | null = null;
+  readonly #pool: Pool;
+  readonly #preflight: Preflight;
+
+  constructor(pool: Pool, preflight: Preflight) {
+    this.#pool = pool;
+    this.#preflight = preflight;
+  }
+
+  check(running: Running): Readiness {
+    const pool = this.#pool;
+    const own = [
+      pool.isLeaving ? LEAVING : null,
+      pool.record.failed,
+      this.startFailure,
+      running.certificate,
+      this.hasServed ? null : this.#preflight.failed,
+    ].flatMap((check) => (check?.ok === false ? [check] : []));
+    const checks = [...own, ...pool.nodes.map(({ check }) => check), ...(running.app?.readiness.check().checks ?? [])];
+    const failed = own[0] ?? (this.hasServed ? this.#outage(running, checks) : this.#awaited(running, checks));
+    this.hasServed ||= failed === undefined;
+    return {
+      checks: failed === undefined || checks.some(({ name }) => name === failed.name) ? checks : [failed, ...checks],
+      failed,
+    };
+  }
+
+  /** Returns what keeps this process from becoming ready for the first time. */
+  #awaited({ app, isOwnReady }: Running, checks: readonly ReadyCheck[]): ReadyCheck | undefined {
+    const pool = this.#pool;
+    if (isOwnReady) return undefined;
+    if (pool.upstream('ready') === null) return causeIn(checks) ?? STARTING;
+    if (pool.own !== null) return app?.readiness.check().failed ?? STARTING;
+    // Until the node runs in its next process, it isn't known whether the new settings work.
+    const changing = pool.nodes.find(
+      (node) => node.isChangingHands || (node.obstacle === null && node.holder?.handover !== 'none'),
+    );
+    if (changing === undefined) return this.#preflight.isComplete ? undefined : STARTING;
+    return changing.check.ok ? { ...STARTING, detail: `node ${changing.id} is changing hands` } : changing.check;
+  }
+
+  /** As a node does, a process stays ready while it only waits for others. Otherwise, a short gap would become a full outage. */
+  #outage({ app, isOwnReady }: Running, checks: readonly ReadyCheck[]): ReadyCheck | undefined {
+    const pool = this.#pool;
+    if (isOwnReady || pool.upstream('ready') !== null) return undefined;
+    // Waiting doesn't help if the stores are lost, and clients are better off elsewhere if only this process is cut off.
+    const isCutOff = pool.nodes.some((node) => node.isIn('ready') && node.upstream?.failure);
+    const mayStay = app?.node.group(MAIN)?.gid !== null && !isCutOff;
+    return mayStay ? firstLasting(checks) : (causeIn(checks) ?? STARTING);
+  }
+}
+
+/** Returns the first failure that doesn't pass when other nodes are back. */
+export function firstLasting(checks: readonly ReadyCheck[]): ReadyCheck | undefined {
+  return checks.find(({ ok, code }) => !ok && !PASSING.includes(code));
+}
+
+/** Returns the failure that explains most. A node that is catching up usually waits for something else. */
+export function causeIn(checks: readonly ReadyCheck[]): ReadyCheck | undefined {
+  const failed = checks.filter(({ ok }) => !ok);
+  return firstLasting(failed) ?? failed.find(({ code }) => code !== 'catching-up') ?? failed[0];
+}

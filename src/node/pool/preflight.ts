@@ -1,0 +1,201 @@
+// Before a process is first ready, it checks whether it could run the nodes, because a platform then stops a process that does.
+import { setTimeout as pause } from 'node:timers/promises';
+import type { NodeId } from '../../core/ids.js';
+import { type ErrorCode, StoreUnusable } from '../../engine/errors.js';
+import type { PaxosNode } from '../../engine/node/node.js';
+import type { ReadyCheck, StateSize } from '../../engine/views.js';
+import { type Build, misfitOf } from '../../net/handshake.js';
+import { PROTOCOLS } from '../../state/format/protocol.js';
+import type { MachinesOf } from '../../state/state-machine.js';
+import { featuresWith } from '../features.js';
+import { ProcessMemory } from '../process-memory.js';
+import { VERSION } from '../version.js';
+import type { Pool } from './pool.js';
+import type { ProcessAddress } from './proofs.js';
+import { CertificateRefused, PROBE_MS, Upstream } from './upstream.js';
+
+export const REQUIREMENTS_PATH = '/pool/requirements';
+const REPEAT_MS = 500;
+const MEGABYTE = 1024 * 1024;
+/** Machines of the same size differ a little in their memory. */
+const SAME_MEMORY = 0.95;
+const BUILD: Build = { version: VERSION, ...PROTOCOLS };
+
+/** What a process needs to take over a node. Later releases may add members, but must not change these. */
+export interface Requirements {
+  readonly node: NodeId;
+  readonly build: Build;
+  /** The protocol that the cluster has switched to. */
+  readonly protocol: number;
+  readonly groups: readonly {
+    readonly name: string;
+    readonly packages: readonly string[];
+    readonly machines: readonly (readonly [name: string, version: number])[];
+  }[];
+  readonly state: StateSize;
+  /** The stores whose nodes are ready, which proves that they can be used. */
+  readonly stores: readonly { readonly id: NodeId; readonly generation: string; readonly changes: number }[];
+  /** Why this node could not connect to the process that asks, or null. */
+  readonly unreachable: string | null;
+}
+
+/** A process that asks for the requirements. */
+export interface Asking extends ProcessAddress {
+  /** Whether the mesh would accept its connection. */
+  readonly hasCertificate: boolean;
+}
+
+/** What this process has. */
+export interface Abilities {
+  readonly build: Build;
+  readonly packages: readonly (string | undefined)[];
+  readonly machines: MachinesOf | undefined;
+  readonly stateBytesMax: number;
+}
+
+type Problem = readonly [ErrorCode, string];
+
+export class Preflight {
+  /** Why this process can't run any node, or null. */
+  misfit: Problem | null = null;
+  readonly #pool: Pool;
+  readonly #abilities: Promise<Abilities>;
+  /** The answers of the nodes that were ready at the last check. */
+  #requirements: readonly Requirements[] = [];
+
+  constructor(pool: Pool, machines: MachinesOf | undefined, stateBytesMax: number | null) {
+    const memory = new ProcessMemory(stateBytesMax);
+    memory.close();
+    this.#pool = pool;
+    this.#abilities = featuresWith().then((features) => {
+      const packages = features.map((feature) => feature.package);
+      return { build: BUILD, packages, machines, stateBytesMax: memory.stateBytesMax };
+    });
+  }
+
+  /** Whether every node that is ready has said what it needs. */
+  get isComplete(): boolean {
+    const hasAnswered = (id: NodeId) => this.#requirements.some(({ node }) => node === id);
+    return this.#pool.nodes.every((node) => !node.isReachable('ready') || hasAnswered(node.id));
+  }
+
+  get failed(): ReadyCheck | null {
+    const used = this.#requirements.flatMap(({ stores }) => stores.map(({ id }) => id));
+    const [obstacle] = this.#pool.nodes.flatMap(({ id, obstacle }) => (used.includes(id) ? (obstacle ?? []) : []));
+    const [code, detail] = this.misfit ?? ['store-unavailable', obstacle];
+    return detail === undefined ? null : { name: 'process/settings', ok: false, code, detail };
+  }
+
+  /** Checks once, and then regularly. Throws StoreUnusable if this process can open no store, and no other process runs. */
+  async start(hasServed: () => boolean): Promise<void> {
+    const { nodes } = this.#pool;
+    await Promise.all([...nodes.map((node) => node.checkStore()), this.#compare()]);
+    if (nodes.every(({ obstacle, holder }) => obstacle !== null && holder === null))
+      throw new StoreUnusable(nodes[0]?.obstacle ?? '');
+    void this.#repeat(hasServed);
+  }
+
+  async #repeat(hasServed: () => boolean): Promise<void> {
+    for (await pause(REPEAT_MS); !this.#pool.isClosed; await pause(REPEAT_MS)) {
+      // A Redis that was down at the start is checked when it's back.
+      await Promise.all(this.#pool.nodes.map((node) => node.checkStore()));
+      if (hasServed()) this.misfit = null;
+      else await this.#compare();
+    }
+  }
+
+  async #compare(): Promise<void> {
+    const { process, url, nodes } = this.#pool;
+    const path = `${REQUIREMENTS_PATH}?${new URLSearchParams({ process, url })}`;
+    const upstreams = nodes.flatMap((node) => (node.isReachable('ready') ? (node.upstream ?? []) : []));
+    // If a node doesn't answer, the check isn't complete.
+    const answers = await Promise.allSettled(
+      upstreams.map((each) => each.get<Requirements | null>(path, 3 * PROBE_MS)),
+    );
+    const abilities = await this.#abilities;
+    const requirements = answers.flatMap((answer) => (answer.status === 'fulfilled' ? (answer.value ?? []) : []));
+    const stores = requirements.flatMap((each) => each.stores);
+    await Promise.all(
+      stores.map(({ id, generation, changes }) => nodes.find((node) => node.id === id)?.compare(generation, changes)),
+    );
+    this.#requirements = requirements;
+    this.misfit =
+      this.#requirements.map((each) => unmet(each, abilities) ?? this.#otherStore(each)).find(Boolean) ?? null;
+  }
+
+  /** Two processes would run a node that looks free to this one, but that the others find in another Redis. */
+  #otherStore({ stores }: Requirements): Problem | null {
+    const node = this.#pool.nodes.find(({ id, failure, keys }) =>
+      stores.some(
+        (store) => store.id === id && failure === null && (store.generation !== keys?.generation || keys.hasLostWrites),
+      ),
+    );
+    if (node === undefined) return null;
+    const advice = 'correct PAXMESH_STORE, or if you are replacing its Redis, stop the former one first';
+    return ['store-unavailable', `node ${node.id} is running, but not from ${node.redis.label}; ${advice}`];
+  }
+}
+
+export async function requirementsOf(node: PaxosNode, pool: Pool, asking: Asking): Promise<Requirements> {
+  const groups = node.groupNames.flatMap((name) => node.group(name) ?? []);
+  return {
+    node: node.id,
+    build: BUILD,
+    protocol: node.main.replicated.metadata.protocol,
+    groups: groups.map(({ name, replicated: { features, metadata } }) => {
+      return { name, packages: features.usedPackages, machines: [...metadata.versions] };
+    }),
+    state: node.memory.stateSize,
+    stores: pool.nodes
+      .filter((each) => each.isIn('ready'))
+      .map(({ id, keys }) => ({ id, generation: keys?.generation ?? '', changes: keys?.changes ?? 0 })),
+    unreachable: await connectionProblem(pool, asking),
+  };
+}
+
+async function connectionProblem(pool: Pool, { hasCertificate, ...address }: Asking): Promise<string | null> {
+  const upstream = new Upstream(address, pool);
+  await upstream.probe();
+  upstream.close();
+  // A single node has no peers, but after a rollback, the next process must accept the certificate.
+  if (pool.size === 1 && !(upstream.failure instanceof CertificateRefused)) return null;
+  if (upstream.failure !== null) return upstream.problem;
+  return hasCertificate
+    ? null
+    : 'has no certificate that is valid for a client; check PAXMESH_TLS_CERT and PAXMESH_TLS_CA';
+}
+
+/** Returns the first requirement that a process doesn't meet, or null. */
+export function unmet(required: Requirements, own: Abilities): Problem | null {
+  const { node, build, protocol, groups, state, unreachable } = required;
+  const misfit = misfitOf({ id: 'this process', ...own.build }, { id: `node ${node}`, ...build }, protocol);
+  if (misfit !== null) return ['halted', misfit];
+  if (unreachable !== null) return ['no-quorum', `node ${node} reports that this process ${unreachable}`];
+  for (const group of groups) {
+    const lacking = lackingFor(group, own);
+    if (lacking !== null) return ['halted', `group ${group.name} ${lacking}`];
+  }
+  // A full state must not stop a deploy that leaves the limit as it is.
+  if (own.stateBytesMax >= Math.min(state.bytes, SAME_MEMORY * state.bytesMax)) return null;
+  const [needed, most] = [Math.ceil(state.bytes / MEGABYTE), Math.floor(own.stateBytesMax / MEGABYTE)];
+  const advice = 'give it more memory, or raise PAXMESH_STATE_BYTES_MAX if that is set';
+  return ['state-full', `the state uses ${needed} MB, but this process only has room for ${most} MB; ${advice}`];
+}
+
+function lackingFor({ name, packages, machines }: Requirements['groups'][number], own: Abilities): string | null {
+  const missing = packages.find((each) => !own.packages.includes(each));
+  if (missing !== undefined)
+    return `uses ${missing}, which this process lacks; run npm install ${missing} beside paxmesh`;
+  try {
+    const versions = own.machines?.versionsIn?.(name);
+    for (const [machine, used] of machines) {
+      const version = versions?.get(machine) ?? 0;
+      if (version >= used) continue;
+      const has = version === 0 ? 'lacks that machine' : `has version ${version}`;
+      return `has used version ${used} of machine ${machine}, but this process ${has}; check PAXMESH_MACHINES`;
+    }
+    return null;
+  } catch (error) {
+    return `cannot get its machines in this process (${String(error)}); check PAXMESH_MACHINES`;
+  }
+}
