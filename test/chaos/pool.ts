@@ -279,7 +279,7 @@ async function restore(run: Run): Promise<void> {
   }
 }
 
-/** Somebody without the secret keeps writing their own address, or nonsense, into a claim. */
+/** An attacker without the secret repeatedly writes a forged or malformed address into a claim. */
 async function forgeClaim(run: Run): Promise<void> {
   let connections = 0;
   const thief = createServer((_request, response) => response.end()).on('connection', () => connections++);

@@ -73,7 +73,7 @@ export class Preflight {
     });
   }
 
-  /** Whether every node that is ready has said what it needs. */
+  /** Whether every ready node has reported its requirements. */
   get isComplete(): boolean {
     const hasAnswered = (id: NodeId) => this.#requirements.some(({ node }) => node === id);
     return this.#pool.nodes.every((node) => !node.isReachable('ready') || hasAnswered(node.id));
