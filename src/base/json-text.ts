@@ -31,6 +31,12 @@ export interface Slice {
   readonly end: number;
 }
 
+/** The value of a member. */
+export interface Member extends Slice {
+  /** How many levels deep it is nested. */
+  readonly depth: number;
+}
+
 /** Yields after each piece of a long text, so that others can run. */
 export type Scan<T> = Generator<undefined, T>;
 
@@ -59,7 +65,8 @@ export function checkJson(text: Uint8Array, depthMax?: number): void {
 
 /** As checkJson. */
 export function* jsonScan(text: Uint8Array, depthMax = JSON_DEPTH_MAX, valuesMax?: number): Scan<void> {
-  const end = skipBlanks(text, yield* valueScan(text, skipBlanks(text, 0), depthMax, valuesMax));
+  const value = yield* valueScan(text, skipBlanks(text, 0), depthMax, valuesMax);
+  const end = skipBlanks(text, value.end);
   if (end < text.length) throw unexpected(end);
 }
 
@@ -68,7 +75,7 @@ export function* jsonScan(text: Uint8Array, depthMax = JSON_DEPTH_MAX, valuesMax
  * names the last one counts. With `known`, any other name is an error, so the answer is no longer than that list.
  */
 export function objectMembers(text: Buffer, at: number, known?: readonly string[]): Map<string, Slice> | null {
-  const members = new Map<string, Slice>();
+  const members = new Map<string, Member>();
   return withoutPause(memberScan(text, skipBlanks(text, at), members, known)) === null ? null : members;
 }
 
@@ -82,8 +89,8 @@ export function* objectScan(
   text: Buffer,
   known: readonly string[],
   depthMax?: number,
-): Scan<Map<string, Slice> | null> {
-  const members = new Map<string, Slice>();
+): Scan<Map<string, Member> | null> {
+  const members = new Map<string, Member>();
   const end = yield* memberScan(text, skipBlanks(text, 0), members, known, depthMax);
   if (end === null) return null;
   if (skipBlanks(text, end) < text.length) throw unexpected(skipBlanks(text, end));
@@ -94,7 +101,7 @@ export function* objectScan(
 function* memberScan(
   text: Buffer,
   start: number,
-  members: Map<string, Slice>,
+  members: Map<string, Member>,
   known: readonly string[] | undefined,
   depthMax?: number,
 ): Scan<number | null> {
@@ -105,9 +112,10 @@ function* memberScan(
     const name =
       known?.find((each) => isQuoted(text, position, nameStop, each)) ?? nameAt(text, position, nameStop, known);
     const valueStart = afterColon(text, nameStop);
-    const end = shortEnd(text, valueStart) ?? (yield* valueScan(text, valueStart, depthMax));
-    members.set(name, { start: valueStart, end });
-    position = nextItem(text, end, CLOSE_BRACE);
+    const end = shortEnd(text, valueStart);
+    const value = end === null ? yield* valueScan(text, valueStart, depthMax) : { start: valueStart, end, depth: 0 };
+    members.set(name, value);
+    position = nextItem(text, value.end, CLOSE_BRACE);
   }
   return position + 1;
 }
@@ -173,7 +181,7 @@ export function isValue(text: Uint8Array, start: number, end: number): boolean {
 
 /** Returns the end of the value that starts at `at`. */
 function valueEnd(text: Uint8Array, at: number): number {
-  return shortEnd(text, at) ?? withoutPause(valueScan(text, at));
+  return shortEnd(text, at) ?? withoutPause(valueScan(text, at)).end;
 }
 
 /** Returns the end of the value that starts at `at`, or null if that may need a pause. */
@@ -185,16 +193,17 @@ function shortEnd(text: Uint8Array, at: number): number | null {
   return end < at + PIECE_BYTES ? afterQuote(text, end) : null;
 }
 
-/** Returns the end of the value that starts at `at`. */
+/** Returns the value that starts at `at`. */
 function* valueScan(
   text: Uint8Array,
   at: number,
   depthMax = SCAN_DEPTH_MAX,
   valuesMax = Number.POSITIVE_INFINITY,
-): Scan<number> {
+): Scan<Member> {
   /** The closing byte of the container around `position`, and of those around that one. */
   let closing = 0;
   const outer: number[] = [];
+  let depth = 0;
   let position = at;
   let pauseAt = at + PIECE_BYTES;
   for (let values = 1; ; values++) {
@@ -207,7 +216,7 @@ function* valueScan(
     const first = text[position];
     if (first === OPEN_BRACE || first === OPEN_BRACKET) {
       if (outer.length === depthMax) throw new MalformedJson(`nested deeper than ${depthMax} levels`);
-      outer.push(closing);
+      depth = Math.max(depth, outer.push(closing));
       closing = first === OPEN_BRACE ? CLOSE_BRACE : CLOSE_BRACKET;
       position = skipBlanks(text, position + 1);
       if (text[position] !== closing) continue;
@@ -216,7 +225,7 @@ function* valueScan(
     }
     // A value has ended here, or an empty container is about to: close what ends with it.
     for (;;) {
-      if (closing === 0) return position;
+      if (closing === 0) return { start: at, end: position, depth };
       position = skipBlanks(text, position);
       if (text[position] !== closing) break;
       closing = outer.pop() ?? 0;
