@@ -255,7 +255,7 @@ export class ByteReader {
   }
 
   /** Returns the next `length` bytes without a copy, which keeps the whole input in memory. */
-  view(length: number): Uint8Array {
+  view(length: number): Buffer {
     const at = this.#take(length);
     return this.#bytes.subarray(at, at + length);
   }

@@ -337,7 +337,7 @@ test('a stream only lacks its lost values, even if they had the instances of the
     const seen: (number | string)[] = [];
     while (seen.length < 300) {
       const [page] = await cluster.answers([pageOf(stream, { revision: seen.length + 1, instance: 0 }, limit, log)]);
-      if (page?.status === 'fulfilled') seen.push(...page.value.map(({ text }) => Number(text)));
+      if (page?.status === 'fulfilled') seen.push(...page.value.map(({ valueJson }) => Number(valueJson)));
       else seen.push(`${page?.reason.code} ${page?.reason.facts.revision}`);
     }
     const revisions = Array.from({ length: 300 }, (_, at) => at + 1);
