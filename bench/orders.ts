@@ -155,7 +155,7 @@ function inTransaction({ paxmesh: client }: FastifyInstance): Store {
   setDefaultBackendFactory(createPaxmeshBackend);
   return {
     order: (number) => {
-      const transaction = client.kv.transact().add('orders', 1).put(`order/${number}`, 'open', { ttlMs: TTL_MS });
+      const transaction = client.transact().add('orders', 1).put(`order/${number}`, 'open', { ttlMs: TTL_MS });
       return transaction.addJob('mails', { number }).commit();
     },
     work: () => work(client),

@@ -70,6 +70,8 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
     chaos('app on three machines', 'chaos', [...seeded, ...checker, '--namespaces']),
     chaos('kept values', 'chaos:values', seeded),
     chaos('kept values on Redis', 'chaos:values', [...seeded, '--store', 'redis']),
+    chaos('ledger', 'chaos:ledger', seeded),
+    chaos('ledger in a pool', 'chaos:ledger', [...seeded, '--pool']),
     chaos('pool', 'chaos:pool', [...seeded, '--namespaces']),
     chaos('deploys of a pool', 'chaos:pool', [...seeded, '--namespaces', '--only-deploys']),
     chaos('many servers', 'chaos:servers', [...seeded, '--think-ms', '4000']),

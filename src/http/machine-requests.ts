@@ -6,6 +6,7 @@ import type { ProposeOptions } from '../engine/group/proposals/proposals.js';
 import type { ReadOptions } from '../engine/group/reads/machine-queries.js';
 import type { Committed } from '../engine/views.js';
 import type { Draft } from '../state/state-machine.js';
+import { digestOf } from '../state/system/idempotency-keys.js';
 import { commandIn, proposeOptions } from './schemas/proposal.js';
 
 const LONG_BYTES = 1024 * 1024;
@@ -14,6 +15,8 @@ const LONG_BYTES = 1024 * 1024;
 interface ProposeMore extends Pick<ProposeOptions, 'waitMs'> {
   /** Null for none. Default: that of the request. */
   readonly idempotencyKey?: string | null | undefined;
+  /** The command without what the route has looked up for it. A retry must have the same, even if it finds something else. */
+  readonly identity?: string;
 }
 
 export function idempotencyKeyOf({ raw }: FastifyRequest): string | undefined {
@@ -26,11 +29,15 @@ export async function proposeTo(
   given: string | Buffer | Draft,
   request: FastifyRequest,
   reply: FastifyReply,
-  { waitMs, idempotencyKey = idempotencyKeyOf(request) }: ProposeMore = {},
+  { waitMs, identity, idempotencyKey = idempotencyKeyOf(request) }: ProposeMore = {},
 ): Promise<Committed> {
   const json = typeof given === 'string' ? Buffer.from(given) : given;
   const draft: Draft = 'encoding' in json ? json : { encoding: 'json', bytes: json };
-  const command = commandIn(request, machine, draft, idempotencyKey ?? undefined);
+  let command = commandIn(request, machine, draft, idempotencyKey ?? undefined);
+  if (identity !== undefined) {
+    const digest = digestOf({ ...command, ifMaster: command.ifMaster ?? null, bytes: Buffer.from(identity) });
+    command = { ...command, digest };
+  }
   // Its body was just checked, which took as long as reading it again will.
   if (draft.bytes.length > LONG_BYTES) await request.server.node.budget.next();
   const committed = await request.group.proposals

@@ -83,7 +83,11 @@ class Trial {
     await this.#prepare();
     this.#cluster.startAll();
     await untilReady(this.#cluster.nodes);
-    await accepted(200, this.#any, 'PATCH', '/retention', { keepInstances: KEEP_INSTANCES, keepDays: 0 });
+    await accepted(200, this.#any, 'PATCH', '/retention', {
+      keepInstances: KEEP_INSTANCES,
+      keepDays: 0,
+      keepStreams: false,
+    });
   }
 
   drawFault(): Fault {

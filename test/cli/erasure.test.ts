@@ -59,12 +59,7 @@ test('a restore erases the named streams and nothing else, and refuses a name th
   const { url, client } = await serve(context, join(directory, 'old'), port);
   await command(['groups', 'add', 'acme', '--url', url]);
   const long = 'x'.repeat(5000);
-  await client.kv
-    .transact()
-    .append('person/17', `${SECRET}${long}`)
-    .append('person/18', long)
-    .put('last', long)
-    .commit();
+  await client.transact().append('person/17', `${SECRET}${long}`).append('person/18', long).put('last', long).commit();
   for (let count = 0; count < 20; count++) await client.stream('person/17').append({ address: SECRET });
   await client.group('acme').stream('person/17').append('another person');
   await client.stream('deleted').append(SECRET);

@@ -1,30 +1,50 @@
 // only in test:all
 // needs: sqlite3
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { promisify } from 'node:util';
 import Database from 'libsql';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import { watched } from '../children.js';
+import { CLI } from '../cluster/node-process.js';
 import { runPage } from './run-page.js';
 
 const ACCOUNTS = 7;
 const EVENTS = 300;
 
-test('the programs of docs/event-log.md print what it shows, and its projection survives kill -9', () =>
+test('the programs of docs/event-log.md compile strictly and print what it shows, and its projection survives kill -9', () =>
   runPage('docs/event-log.md', {
     hasPrograms: true,
+    dev: [CLI, 'dev', '--machines', join(import.meta.dirname, '../../examples/seats.js')],
     afterwards: async ({ cwd, env }) => {
+      const run = async (...args: string[]) => (await promisify(execFile)(process.execPath, args, { cwd, env })).stdout;
+      const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, module: 'nodenext', types: ['node'] };
+      writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+      await run('node_modules/.bin/tsc');
+
+      const address = join(import.meta.dirname, '../../docs/recipes/address.js');
+      assert.equal(await run(address, 'ada', 'London'), 'London\n');
+      rmSync(join(cwd, 'ada.key'));
+      assert.equal(await run(address, 'ada'), '(erased)\n');
+
       const paxmesh = new Paxmesh({ urls: env['PAXMESH_URL'] ?? '', group: 'bank' });
+      assert.equal(await paxmesh.kv.get('balance/account/ada'), 25);
+      await paxmesh.stream('account/bob').delete();
       for (let at = 0; at < EVENTS; at++) await paxmesh.stream(`account/${at % ACCOUNTS}`).append({ amount: 1 });
       await paxmesh.stream('account/last').append({ amount: 0 });
       await paxmesh.close();
       // Each copy is killed in the middle of its work, as soon as it has printed 30 lines.
       for (let text = ''; !text.includes('account/last'); ) {
         const child = watched(
-          spawn(process.execPath, ['project.js'], { cwd, env, stdio: ['ignore', 'pipe', 'inherit'] }),
+          spawn(process.execPath, ['--import', 'tsx', 'project.ts'], {
+            cwd,
+            env,
+            stdio: ['ignore', 'pipe', 'inherit'],
+          }),
         );
         const ended = once(child, 'close');
         text = '';
@@ -41,6 +61,6 @@ test('the programs of docs/event-log.md print what it shows, and its projection 
       const db = new Database(join(cwd, 'bank.db'));
       const [{ total }] = db.prepare('select sum(balance) as total from balances').all() as [{ total: number }];
       db.close();
-      assert.equal(total, 50 + EVENTS);
+      assert.equal(total, 25 + EVENTS);
     },
   }));

@@ -62,7 +62,7 @@ function projectWith(markdown: string): string {
   const directory = scratchDirectory();
   writeFileSync(join(directory, 'package.json'), '{"type":"module"}');
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
-  for (const [, program = '', name = ''] of markdown.matchAll(/^```js\n(\/\/ ([\w-]+\.js)\n[\s\S]*?)^```$/gm)) {
+  for (const [, program = '', name = ''] of markdown.matchAll(/^```[jt]s\n(\/\/ ([\w-]+\.[jt]s)\n[\s\S]*?)^```$/gm)) {
     writeFileSync(join(directory, name), program);
   }
   return directory;

@@ -65,7 +65,12 @@ export class KeptValues {
     if (name !== 'main') await operator.insist('a POST /groups', { name, members }, 409);
     const values = new KeptValues(operator, name, rule);
     if (!operator.oneIn(4)) await values.#trim(members ?? operator.running);
-    await operator.insist(`a PATCH ${values.path}/retention`, { keepBytes: 1024 * MEGABYTE });
+    // Either the limits keep the values, so that a full server can give up its copy, or only a stream does.
+    const keepStreams = operator.oneIn(4);
+    if (keepStreams) await operator.insist(`a POST ${values.path}/streams/oldest`, {});
+    const retention = { keepStreams, keepBytes: (keepStreams ? 1 : 1024) * MEGABYTE };
+    operator.tell(`sets the retention to ${JSON.stringify(retention)}`);
+    await operator.insist(`a PATCH ${values.path}/retention`, retention);
     return values;
   }
 

@@ -54,7 +54,7 @@ export interface Command<Result = unknown> {
   readonly gid?: string | null | undefined;
   /** Commands with the same key are applied in the order of their calls. */
   readonly inOrderOf?: string;
-  /** Sent instead of the command if the call has to wait on the server, for example in line for a lock. */
+  /** Sent instead of the command if the call has to wait on the server, in line for a lock or for a search of the log. */
   readonly waiting?: Request | undefined;
   /** Skips the queue of a burst. It may be applied twice, so it gets no idempotency key. */
   readonly lane?: 'renewals' | 'releases';

@@ -41,14 +41,16 @@ export async function update(
     const readMs = deadline.leftMs;
     const changed = await change(values);
     const changeMs = readMs - deadline.leftMs;
+    let hasWrites = false;
     for (const [place, key] of keys.entries()) {
       const value = changed[place];
       // Unchanged keys are only checked, so that other clients can use them at the same time without a conflict.
       if (textOf(value) === texts[place] && ttlMs === undefined) continue;
+      hasWrites = true;
       if (value === undefined) transaction.delete(key);
       else transaction.put(key, value, ttlMs === undefined ? { keepTtl: true } : { ttlMs });
     }
-    if (transaction.writes.length === 0) return changed;
+    if (!hasWrites) return changed;
     try {
       const { succeeded } = await transaction.commit({ timeoutMs: deadline.leftMs, signal });
       if (succeeded) return changed;

@@ -2,7 +2,7 @@
 // always fit. When space is short, all logs give back what has no kept values. group/admission.ts decides what
 // the rest is used for.
 import type { Millis } from '../../core/ids.js';
-import { KEEP_BYTES_MIN } from '../../state/system/settings.js';
+import { sizeOf } from '../../state/retention-advice.js';
 import { RESERVED_BYTES_MAX, RESERVED_SHARE, SHORT_BYTES_MAX, SHORT_SHARE } from '../limits.js';
 import type { LogStore, Space } from '../log-store.js';
 import type { Clock, Timer } from '../ports.js';
@@ -45,7 +45,8 @@ export interface LogUse {
   readonly logBytes: number;
   /** The part from the first kept value on, or all of it while trimming is paused. */
   readonly keptBytes: number;
-  readonly isPaused: boolean;
+  /** Returns the commands that shorten this log: see retentionAdvice. */
+  advice(isOwn: boolean): string;
 }
 
 /** A group that uses the store. */
@@ -170,11 +171,6 @@ export class StoreCapacity {
     return this.#lastMeasured;
   }
 
-  /** Why nothing can be added, or null. */
-  get problem(): string | null {
-    return this.free > 0 ? null : this.explain();
-  }
-
   /**
    * Returns whether there is space for all waiting commands. Each byte is written twice: to the log and to a
    * checkpoint.
@@ -230,40 +226,37 @@ export class StoreCapacity {
     return free - LOW_SHARE * reservedOf(total);
   }
 
-  /** What the operator must know about the space, or null. */
-  get warning(): string | null {
+  /** Returns what the operator must know about the space, or null. Only streams of `group` are named. */
+  warning(group?: string): string | null {
     const { total, free } = this.#store.space;
     const { isShort } = this;
     if (!isShort && free >= (1 - WARNING_SHARE) * total) return null;
-    if (this.free <= 0) return this.problem;
+    if (this.free <= 0) return this.explain(group);
     if (this.#measured.keptBytes >= NEGLIGIBLE_SHARE * total) {
       const percent = Math.floor(100 * (1 - free / total));
-      return `the store is nearly full (${percent} %): only ${this.#left} are left, and kept values aren't deleted to make space; ${this.#remedies()}`;
+      return `the store is nearly full (${percent} %): only ${this.#left} are left, and kept values aren't deleted to make space; ${this.#remedies(group)}`;
     }
     if (!isShort) return null;
     return `the store is nearly full: only ${this.#left} are left, so old changes of keys, locks and other state are deleted early; ${this.#moreSpace}`;
   }
 
   /** Says what the store still has room for, and what helps. */
-  explain(): string {
+  explain(group?: string): string {
     const room = this.roomFor(0);
     if (room >= ROOM.deletes)
-      return `the store is full: only ${this.#left} are left, for operations that free space; ${this.#remedies()}`;
+      return `the store is full: only ${this.#left} are left, for operations that free space; ${this.#remedies(group)}`;
     if (room === ROOM.none)
       return `the store is full, and has used up its last reserve; ${this.#moreSpace}, or restart this node and shorten the retention`;
     const accepted = `changes of the retention and of members, and removals of groups${room >= ROOM.removals ? ' and streams' : ''}`;
-    return `the store is full, and its last reserve is only for ${accepted}; ${this.#remedies('remove a group')}`;
+    return `the store is full, and its last reserve is only for ${accepted}; ${this.#remedies(group, 'remove a group')}`;
   }
 
-  #remedies(removal = 'delete data'): string {
+  #remedies(asking: string | undefined, removal = 'delete data'): string {
     const { largest } = this.#measured;
     const [first] = largest;
     if (first === undefined) return `${removal}, or ${this.#moreSpace}`;
     const sizes = largest.map(({ group, keptBytes }) => `group ${group} keeps ${sizeOf(keptBytes)}`).join(', ');
-    const keepBytes = Math.max(Math.floor(first.keptBytes / 2), KEEP_BYTES_MIN);
-    const patch = JSON.stringify(first.isPaused ? { trimming: 'running' } : { keepBytes });
-    const command = `curl -X PATCH -d '${patch}' $PAXMESH_URL/v1/groups/${first.group}/retention`;
-    return `${removal}, ${this.#moreSpace}, or shorten the retention (${sizes}): ${command}`;
+    return `${removal}, ${this.#moreSpace}, or shorten the retention (${sizes}): ${first.advice(first.group === asking)}`;
   }
 
   get #left(): string {
@@ -279,8 +272,4 @@ export class StoreCapacity {
 
 function reservedOf(total: number): number {
   return Math.min(total * RESERVED_SHARE, RESERVED_BYTES_MAX);
-}
-
-function sizeOf(bytes: number): string {
-  return bytes < MEGABYTE ? `${Math.ceil(bytes / 1024)} KB` : `${Math.round(bytes / MEGABYTE)} MB`;
 }

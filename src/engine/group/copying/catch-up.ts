@@ -44,8 +44,9 @@ export class CatchUpSender {
   readonly #underWay = new Map<NodeId, InstanceRange>();
   /** Peers that get the log however long it is, because they couldn't use a checkpoint. */
   readonly #replaying = new Set<NodeId>();
-  /** The last instance with a command for the settings or the groups. */
+  /** The last instance with a command for the settings or the groups, or in which a stream released a part of the log. */
   #changedAt: InstanceId = -1;
+  #heldFrom: InstanceId = Number.POSITIVE_INFINITY;
   /** The end of the log when each peer connected. */
   readonly #connectedAt = new Map<NodeId, InstanceId>();
   /**
@@ -66,6 +67,9 @@ export class CatchUpSender {
 
   applied(instance: InstanceId, commands: readonly Command[]): void {
     if (commands.some(({ machine }) => machine === SETTINGS || machine === GROUPS)) this.#changedAt = instance;
+    const heldFrom = this.#group.replicated.heldBy()?.instance ?? Number.POSITIVE_INFINITY;
+    if (heldFrom > this.#heldFrom) this.#changedAt = instance;
+    this.#heldFrom = heldFrom;
   }
 
   connected(peer: NodeId): void {

@@ -1,0 +1,26 @@
+// Callers on this node that wait for a row to change. They are found by its name, so changes of other rows don't pay for them.
+
+/** The query that a machine answers with its RowListeners. */
+export const LISTENERS = Symbol('listeners');
+
+export class RowListeners {
+  readonly #byName = new Map<string, Set<() => void>>();
+
+  /** The listener is called in the middle of an instance, so it must not read the state. Returns a function that removes it. */
+  add(name: string, listener: () => void): () => void {
+    const listeners = this.#byName.get(name) ?? new Set();
+    this.#byName.set(name, listeners.add(listener));
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) this.#byName.delete(name);
+    };
+  }
+
+  notify(name: string): void {
+    for (const listener of this.#byName.get(name) ?? []) listener();
+  }
+
+  /** Must be called when a checkpoint replaces the rows. */
+  notifyAll(): void {
+    for (const name of this.#byName.keys()) this.notify(name);
+  }
+}
