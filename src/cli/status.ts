@@ -1,7 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ClusterNode, GroupStatus, MemberView, NodeStatus, ReadyCheck } from '../engine/views.js';
+import { sizeOf } from '../state/retention-advice.js';
 import { CLIENT_OPTIONS, type Client, missingIn, NotServing, parseCall } from './client.js';
-import { type Command, CommandFailed, milliseconds, print } from './command.js';
+import { type Command, CommandFailed, milliseconds, print, printable } from './command.js';
 import { memberLine } from './member-line.js';
 import { upgradeLines } from './upgrade-lines.js';
 
@@ -40,21 +41,28 @@ immediately if this node cannot serve anyway.`,
       print(
         `${well.length} ${well.length === 1 ? 'group is' : 'groups are'} healthy: ${well.map(({ group }) => group).join(', ')}`,
       );
-    for (const warning of storeWarnings(well, node)) print(`  ${warning}`);
+    const fullest = withFullestAdvice(groups);
+    const warningsOf = (each: GroupStatus) =>
+      each.store.warnings.filter((warning) => each === fullest || !LOW_SPACE.test(warning));
+    const brief = (line: string) => printable(fullest === undefined ? line : line.replace(LOW_SPACE, '$1'));
+    // Warnings about the store's settings are no news.
+    for (const warning of new Set(well.flatMap(warningsOf)))
+      if (!node.store.warnings.includes(warning)) print(`  ${printable(warning)}`);
     for (const status of groups) {
-      const { group, gid, lastChosen, applied, halted, master, members, store } = status;
+      const { group, gid, lastChosen, applied, halted, master, members } = status;
       if (well.some((other) => other.group === group)) continue;
       print(`group ${group}  gid ${gid ?? '-'}  last chosen ${lastChosen}  applied ${applied}`);
       const missing = missingIn(status);
       if (missing > 0) print(`  OUTDATED: ${node.id} lacks the last ${missing} instances; ask another node, or wait`);
       if (halted !== null) print(`  HALTED: ${halted}`);
-      for (const warning of store.warnings) print(`  ${warning}`);
+      for (const warning of warningsOf(status)) print(`  ${printable(warning)}`);
       print(
         master.node === null ? '  no master' : `  master ${master.node}, lease expires in ${master.expiresInMs} ms`,
       );
-      for (const member of members) print(memberLine(member) + problemOf(member, group, nodes));
+      for (const member of members) print(memberLine(member) + brief(problemOf(member, group, nodes)));
     }
-    for (const line of [...fullStores(nodes, node.id), ...losses(nodes, groups)]) print(line);
+    for (const line of [...fullStores(nodes, node.id).map(brief), ...losses(nodes, groups), ...heldLogs(groups)])
+      print(line);
     print(stateLine(nodes));
     for (const line of upgradeLines(nodes)) print(line);
   },
@@ -96,11 +104,27 @@ function losses(nodes: readonly ClusterNode[], shown: readonly GroupStatus[]): r
   return [...new Set(lines)];
 }
 
-/** Returns each warning of these groups once, because they share a store. Those about the store's settings are no news. */
-function storeWarnings(groups: readonly GroupStatus[], { store }: NodeStatus): readonly string[] {
-  const all = groups.flatMap((group) => group.store.warnings).filter((warning) => !store.warnings.includes(warning));
-  // The free space changes while the groups are asked.
-  return [...new Map(all.map((warning) => [warning.replace(/\d+/g, ''), warning])).values()];
+/** Matches a warning about space, and captures it without its advice. */
+const LOW_SPACE = /(the store is (?:nearly )?full[^;]*).*/s;
+
+/** All groups of a store warn about its space, but only the one whose log a stream holds has the stream's name and the commands. */
+function withFullestAdvice(groups: readonly GroupStatus[]): GroupStatus | undefined {
+  const lengthIn = ({ store }: GroupStatus) => store.warnings.find((warning) => LOW_SPACE.test(warning))?.length ?? 0;
+  return groups.filter((each) => lengthIn(each) > 0).sort((one, other) => lengthIn(other) - lengthIn(one))[0];
+}
+
+function heldLogs(groups: readonly GroupStatus[]): readonly string[] {
+  const lines = groups.flatMap(({ group, heldBy, keptBytes }) =>
+    heldBy
+      ? `group ${group}: the stream ${printable(heldBy)} holds ${sizeOf(keptBytes)} of log, beyond the retention's limits`
+      : [],
+  );
+  if (lines.length === 0) return [];
+  return [
+    ...lines,
+    '  if you need its events, raise the limits and make sure that the stores have space',
+    '  otherwise, delete them: paxmesh streams delete NAME --group GROUP [--before REVISION]',
+  ];
 }
 
 const isLoss = (warning: string): boolean => warning.startsWith('values-lost');

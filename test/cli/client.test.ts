@@ -127,6 +127,29 @@ describe('a client command', () => {
     assert.match(stdout, /^group main: values-lost/m);
   });
 
+  test('names the stream that holds the log of a healthy group, and gives the advice for the store once', async () => {
+    const groupWith = (group: string, heldBy: string | null, advice: string) => {
+      const store = { available: true, warnings: [`the store is nearly full (81 %); ${advice}`] };
+      return { group, heldBy, keptBytes: 3 * 2 ** 20, halted: null, master: { node: 'a' }, members: [], store };
+    };
+    const url = await nodeWith({
+      '/v1/groups': {
+        groups: [groupWith('main', null, 'ask events'), groupWith('events', 'a\nb', 'delete the stream a\nb')],
+      },
+      '/v1/node': { id: 'a', url: 'http://a', version: '0', store: { kind: 'embedded', warnings: [] } },
+      '/v1/cluster': { nodes: [] },
+    });
+    const { stdout } = await paxmesh(['status', '--url', url]);
+    assert.deepEqual(stdout.match(/nearly full.*/g), ['nearly full (81 %); delete the stream a\\x0ab']);
+    assert.match(stdout, /^group events: the stream a\\x0ab holds 3 MB of log/m);
+  });
+
+  test('resets a consumer with an idempotency key, so that a repeated request moves it only once', async () => {
+    await paxmesh(['consumers', 'reset', 'balances', '--from', 'earliest'], { env });
+    const { method, headers } = requests.at(-1) ?? {};
+    assert.deepEqual([method, typeof headers?.['idempotency-key']], ['PATCH', 'string']);
+  });
+
   test('shows the cluster as a node with a master sees it, not as one that is cut off', async () => {
     const seenBy = (id: string, master: string | null) => {
       const group = { group: 'main', halted: null, master: { node: master }, members: [], store: { warnings: [] } };

@@ -26,6 +26,13 @@ describe('the line of an instance', () => {
     assert.equal(instanceLine(instance(value('json', deep))), `7  log ${'['.repeat(200)}…`);
   });
 
+  it('shows the mark of a deleted stream as a deletion', () => {
+    const values = ['"revision":1', '"revision":2,"deleted":true'].map((more) =>
+      value('json', 'null', `,"stream":"s",${more}`),
+    );
+    assert.equal(instanceLine(instance(...values)), '7  s@1 null  |  s@2 deleted');
+  });
+
   it('says what was not applied', () => {
     const line = instanceLine(instance(value('json', '1', ',"applied":false,"reason":"duplicate"')));
     assert.equal(line, '7  log 1 (not applied: duplicate)');

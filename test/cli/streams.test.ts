@@ -1,0 +1,64 @@
+// `paxmesh streams` and `paxmesh consumers` with a real node.
+// only in test:all
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { paxmesh } from '../cluster/command.js';
+import { eventually } from '../cluster/node-process.js';
+import { host } from '../embed/hosts.js';
+import { exceedRetention, send } from '../main-group.js';
+
+async function startNode() {
+  const app = await host({}, { forceCloseConnections: true });
+  const url = await app.listen({ port: 0, host: '127.0.0.1' });
+  await app.paxmesh.whenReady();
+  const run = async (line: string): Promise<string> => {
+    const { status, stdout, stderr } = await paxmesh([...line.split(' '), '--url', url]);
+    assert.equal(status, 0, stderr);
+    return stdout;
+  };
+  return { url, run };
+}
+
+test('consumers are listed with their lag, and can be reset and deleted', async () => {
+  const { url, run } = await startNode();
+  await send(url, 'PUT', '/consumers/balances', { streamPrefix: 'account/' });
+  await send(url, 'PUT', '/consumers?name=a%0Ab', { machines: ['log'] });
+  const { instanceId } = JSON.parse(await run('streams append account/ada 1'));
+  await run('consumers reset balances --from now');
+  assert.deepEqual((await run('consumers')).trimEnd().split('\n'), [
+    'NAME      FILTER             LAG',
+    'a\\x0ab    machines log       0 ms',
+    'balances  streams account/*  0 ms',
+  ]);
+  await run(`consumers reset balances --from ${instanceId}`);
+  await exceedRetention(url, { keepStreams: false });
+  assert.match(await run('consumers'), /^balances .* [1-9]\d* \w+ +TRIMMED/m);
+  await run('consumers delete balances');
+  assert.equal(await run('consumers list b'), 'no consumers\n');
+  await Promise.all(
+    Array.from({ length: 150 }, (_, at) => send(url, 'PUT', `/consumers/c${at}`, { streamPrefix: '' })),
+  );
+  assert.equal((await run('consumers --json')).match(/^{"name"/gm)?.length, 151);
+});
+
+test('a stream can be truncated, and can expire', async () => {
+  const { url, run } = await startNode();
+  for (const value of [1, 2]) await send(url, 'POST', '/streams/cart', value);
+  await assert.rejects(run('streams delete cart --before='), /invalid-request/);
+  await run('streams delete cart --before 2');
+  assert.equal(JSON.parse(await run('streams read cart')).revision, 2);
+  await run('streams append cart 3 --ttl-ms 1000');
+  await eventually('the stream has expired', async () => (await run('streams list')) === '');
+});
+
+test('a missing option, or one for another action, is refused', async () => {
+  for (const [line, message] of Object.entries({
+    'streams delete cart --from 2': /--from is only for streams read/,
+    'consumers --from now': /--from is only for consumers reset/,
+    'consumers reset balances': /needs --from/,
+  })) {
+    const { status, stderr } = await paxmesh([...line.split(' '), '--url', 'http://127.0.0.1:9']);
+    assert.equal(status, 2);
+    assert.match(stderr, message);
+  }
+});
