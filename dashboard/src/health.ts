@@ -1,5 +1,6 @@
 // Says whether groups can commit writes, and what is wrong with their nodes.
 import { type ClusterNode, cluster, reportOf, statusOf } from './cluster.js';
+import { bytes } from './format.js';
 
 export type Tone = 'good' | 'fair' | 'bad';
 
@@ -72,6 +73,22 @@ export function healthOf(group: string): Health {
 function canVote(group: string, node: ClusterNode | undefined): boolean {
   const checks = node?.reachable ? reportOf(node.groups, group)?.checks : undefined;
   return checks?.every(({ ok, code }) => ok || code === 'no-quorum' || code === 'catching-up') === true;
+}
+
+/** Returns the stream that holds the group's log, and the text that follows its name, or null. */
+export function holderOf(group: string): { readonly name: string; readonly text: string } | null {
+  const { heldBy = null, keptBytes = 0 } = statusOf(group) ?? {};
+  if (heldBy === null) return null;
+  const text = `holds ${bytes(keptBytes)} of log, beyond the retention's limits. Delete or truncate it, or raise the limits.`;
+  return { name: heldBy, text };
+}
+
+/** All groups of a node warn about its space. Only the longest of those warnings is returned, because it has the commands. */
+export function warningsOf({ groups }: ClusterNode): readonly string[] {
+  const all = groups.flatMap(({ store }) => store.warnings);
+  const ofSpace = all.filter((warning) => /^the store is (nearly )?full/.test(warning));
+  const longest = ofSpace.toSorted((one, other) => other.length - one.length).slice(0, 1);
+  return [...all.filter((warning) => !ofSpace.includes(warning)), ...longest];
 }
 
 export function isAlmostFull({ state }: ClusterNode): boolean {

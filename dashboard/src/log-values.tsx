@@ -1,7 +1,8 @@
 // Reads the values of the log. Only this file knows what the commands of the built-in machines look like.
 import type { InstancePage } from '#schemas/instance.js';
-import { hrefTo } from './address.js';
+import { hrefOfStream } from './address.js';
 import { status } from './cluster.js';
+import { count } from './format.js';
 import { OWN_KEYS } from './pause-meter.js';
 
 export type Value = InstancePage['items'][number]['values'][number];
@@ -18,7 +19,7 @@ interface Change {
 const PREVIEW_CHARS = 160;
 const NAMES_MAX = 3;
 /** Tables that only help the machines. */
-const HELPERS = ['numbers', 'package', 'counters', 'event'];
+const HELPERS = ['numbers', 'package', 'counters', 'event', 'deleted-stream'];
 /** Members that a renewal changes. */
 const RENEWED = ['table', 'queue', 'row', 'expiresAtMs', 'lockedUntil'];
 
@@ -28,8 +29,8 @@ function changesIn({ machine, stream, value }: Value): readonly Change[] | null 
   const { changes } = (isOwn ? {} : Object(value)) as { readonly changes?: readonly Change[] };
   if (changes === undefined) return null;
   const rows = changes.filter(({ table }) => !HELPERS.includes(table));
-  // Adding a job also changes the counters of its queue.
-  const others = rows.filter(({ table }) => table !== 'queue');
+  // Adding a job also changes the counters of its queue, and a consumer's writes also save its position.
+  const others = rows.filter(({ table }) => table !== 'queue' && table !== 'consumer');
   return others.length > 0 ? others : rows;
 }
 
@@ -38,33 +39,49 @@ function isRenewal({ removed, work = {}, ...members }: Change): boolean {
   return removed !== true && changed.every((member) => RENEWED.includes(member));
 }
 
-/** The appended values are listed separately. */
-function isAppend({ table, removed }: Change): boolean {
-  return table === 'stream' && removed !== true;
+/** Appended values and deletion marks are listed separately. */
+function isAppend({ table, removed, revision }: Change): boolean {
+  return table === 'stream' && (removed === true || revision !== undefined);
 }
 
-/** Returns true for system commands, renewals, and values that the Live page writes. */
+/** Creating or resetting a consumer also sets `last`. */
+function isSave({ table, removed, last }: Change): boolean {
+  return table === 'consumer' && removed !== true && last === undefined;
+}
+
+/** Returns true for system commands, renewals, saved positions, and values that the Live page writes. */
 export function isRoutine(value: Value): boolean {
   if (value.machine.startsWith('$')) return true;
   const changes = value.applied === false ? null : changesIn(value);
-  return changes?.every((change) => isRenewal(change) || isAppend(change) || change.row.startsWith(OWN_KEYS)) === true;
+  return (
+    changes?.every(
+      (change) => isRenewal(change) || isAppend(change) || isSave(change) || change.row.startsWith(OWN_KEYS),
+    ) === true
+  );
 }
 
-export function textOf({ encoding, value }: Value, indent?: number): string {
+export function textOf({ encoding, value, deleted }: Value, indent?: number): string {
+  if (deleted) return 'deleted';
   return encoding === 'json' ? JSON.stringify(value, null, indent) : String(value);
 }
 
 export function StreamLink({ name }: { readonly name: string }) {
   return (
-    <a href={hrefTo(['log', 'stream', name, 'values'])} onClick={(event) => event.stopPropagation()}>
+    <a href={hrefOfStream(name)} onClick={(event) => event.stopPropagation()}>
       {name}
     </a>
   );
 }
 
+export function ValueText({ value }: { readonly value: Value }) {
+  return value.deleted ? <span class="tag error">deleted</span> : <code>{textOf(value).slice(0, PREVIEW_CHARS)}</code>;
+}
+
 /** Shows the rows that a command of a built-in machine has changed, and the text of any other value. */
 export function Preview({ value }: { readonly value: Value }) {
   const changes = changesIn(value);
+  if (changes?.length === 0 && value.applied === false)
+    return <span class="muted">without effect: {value.reason}</span>;
   const [first] = changes ?? [];
   if (changes === null || first === undefined) {
     return (
@@ -74,7 +91,7 @@ export function Preview({ value }: { readonly value: Value }) {
             <StreamLink name={value.stream} />{' '}
           </b>
         )}
-        <code>{textOf(value).slice(0, PREVIEW_CHARS)}</code>
+        <ValueText value={value} />
       </>
     );
   }
@@ -92,6 +109,12 @@ export function Preview({ value }: { readonly value: Value }) {
 function detailOf(change: Change): string {
   if (change.removed === true) return 'removed';
   if (isRenewal(change)) return 'renewed';
+  if (change.table === 'stream' && !isAppend(change) && 'first' in change)
+    return `truncated below revision ${count(Number(change['first']))}`;
+  if (change.table === 'consumer') {
+    const verb = 'streamPrefix' in change || 'machines' in change ? 'created' : isSave(change) ? 'saved' : 'reset';
+    return 'instance' in change ? `${verb} at instance ${count(Number(change['instance']))}` : verb;
+  }
   const { table: _, queue: __, row: ___, ...members } = change;
   const main =
     members['text'] ?? members['owner'] ?? members['data'] ?? members['value'] ?? members['state'] ?? members;

@@ -1,11 +1,14 @@
 // One stream, newest values first.
+import { isPaxmeshError } from '@paxmesh/client/errors.js';
 import { useSignal } from '@preact/signals';
 import { hrefTo } from './address.js';
 import { count, moment } from './format.js';
+import { holderOf } from './health.js';
 import { Preview, textOf, type Value } from './log-values.js';
 import { LongText } from './long-text.js';
 import { usePolled } from './polled.js';
-import { get, inGroup } from './server.js';
+import { get, group, inGroup } from './server.js';
+import { type Named, readItems } from './state/named-list.js';
 
 interface Item extends Pick<Value, 'index' | 'encoding' | 'value'> {
   readonly revision: number;
@@ -18,25 +21,49 @@ interface Page {
   readonly revision: number;
 }
 
+interface View extends Page {
+  /** The first revision that can be read. */
+  readonly earliest: number;
+  readonly isDeleted: boolean;
+}
+
 const PAGE = 50;
 const POLL_MS = 1000;
+
+/** Finds the earliest value first, because a page that begins before it is refused. */
+async function readView(name: string, wanted: number | null): Promise<View> {
+  const read = (from: number | string, limit: number) => {
+    const query = new URLSearchParams({ name, from: String(from), limit: String(limit), read: 'local' });
+    return get<Page>(inGroup(`/streams?${query}`));
+  };
+  const { items, revision } = await read('earliest', 1).catch(async (error: unknown) => {
+    if (!isPaxmeshError(error, 'instance-lost')) throw error;
+    // A lost first value must not hide the newest ones.
+    return { ...(await read('now', 1)), items: [{ revision: Number(error.facts['revision']) }] };
+  });
+  const earliest = items[0]?.revision;
+  if (earliest !== undefined)
+    return { ...(await read(Math.max(earliest, wanted ?? revision + 1 - PAGE), PAGE)), earliest, isDeleted: false };
+  const [listed] = (await readItems<Named>('/streams', name, 1)).items;
+  return { items: [], revision, earliest: revision + 1, isDeleted: revision > 0 && listed?.name !== name };
+}
 
 export function StreamView({ name }: { readonly name: string }) {
   /** The first revision to show, or null for the newest values. */
   const first = useSignal<number | null>(null);
   const opened = useSignal<number | null>(null);
-  const { value: page, failure } = usePolled(POLL_MS, () => {
-    const query = new URLSearchParams({ name, from: String(first.value ?? -PAGE), limit: String(PAGE), read: 'local' });
-    return get<Page>(inGroup(`/streams?${query}`));
-  });
-  const { items = [], revision = 0 } = page.value ?? {};
-  const oldest = items[0]?.revision ?? 1;
+  const { value: page, failure } = usePolled(POLL_MS, () => readView(name, first.value));
+  const { items = [], revision = 0, earliest = 1, isDeleted = false } = page.value ?? {};
+  const total = revision + 1 - earliest;
+  const holder = holderOf(group.value);
+  const oldest = items[0]?.revision ?? earliest;
   const next = oldest + items.length;
   return (
     <div class="log">
       <div class="bar stream">
-        <a href={hrefTo(['log'])}>Log</a> / <h2>{name}</h2>
-        {page.value !== null && <span>{revision === 1 ? '1 value' : `${count(revision)} values`}</span>}
+        <h2>{name}</h2>
+        {isDeleted && <span class="tag error">deleted</span>}
+        {total > 0 && <span>{total === 1 ? '1 value' : `${count(total)} values`}</span>}
         <button
           type="button"
           class="end"
@@ -45,10 +72,19 @@ export function StreamView({ name }: { readonly name: string }) {
         >
           Newer
         </button>
-        <button type="button" disabled={oldest === 1} onClick={() => (first.value = Math.max(1, oldest - PAGE))}>
+        <button
+          type="button"
+          disabled={oldest === earliest}
+          onClick={() => (first.value = Math.max(earliest, oldest - PAGE))}
+        >
           Older
         </button>
       </div>
+      {holder?.name === name && (
+        <p class="muted">
+          <i class="dot fair" /> This stream {holder.text}
+        </p>
+      )}
       {failure.value !== null && (
         <p class="error" role="alert">
           {failure}
@@ -80,8 +116,15 @@ export function StreamView({ name }: { readonly name: string }) {
         </table>
         {page.value !== null && items.length === 0 && (
           <p class="empty muted">
-            {revision === 0 ? 'This stream has no values.' : 'The log no longer has the values of this stream.'}
+            {revision === 0
+              ? 'This stream has no values.'
+              : isDeleted
+                ? `This stream was deleted at revision ${count(revision)}.`
+                : `All values up to revision ${count(revision)} were deleted or trimmed.`}
           </p>
+        )}
+        {items.length > 0 && oldest === earliest && earliest > 1 && (
+          <p class="note muted">The values below revision {count(earliest)} were deleted or trimmed.</p>
         )}
       </section>
     </div>

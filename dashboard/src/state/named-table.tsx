@@ -1,0 +1,56 @@
+import { useSignal } from '@preact/signals';
+import type { ComponentChildren, FunctionComponent } from 'preact';
+import { usePolled } from '../polled.js';
+import { Search } from '../search.js';
+import { Failure } from '../task.js';
+import { type Named, readItems } from './named-list.js';
+
+interface NamedTableProps<Item> {
+  readonly title: string;
+  /** The path of the list in the group. */
+  readonly path: string;
+  readonly class: string;
+  readonly Row: FunctionComponent<{ readonly item: Item }>;
+  readonly empty: ComponentChildren;
+  /** The headers of the columns. */
+  readonly children: ComponentChildren;
+}
+
+const EVERY_MS = 1000;
+const PAGE = 100;
+
+/** Shows a searchable table of named items, and refreshes it every second. */
+export function NamedTable<Item extends Named>(props: NamedTableProps<Item>) {
+  const { title, path, Row, empty, children } = props;
+  const prefix = useSignal('');
+  const rowsMax = useSignal(PAGE);
+  const { value: listing, failure } = usePolled(EVERY_MS, () => readItems<Item>(path, prefix.value, rowsMax.value));
+  const { items = [], next = null } = listing.value ?? {};
+  return (
+    <section class="panel flush" aria-label={title}>
+      <header class="path">
+        <h2>{title}</h2>
+        <Search text={prefix} />
+      </header>
+      <table class={`entries ${props.class}`} hidden={items.length === 0}>
+        <thead>
+          <tr>{children}</tr>
+        </thead>
+        <tbody>
+          {items.map((item) => (
+            <Row key={item.name} item={item} />
+          ))}
+        </tbody>
+      </table>
+      {next !== null && (
+        <button type="button" class="plain more" onClick={() => (rowsMax.value += PAGE)}>
+          Show more
+        </button>
+      )}
+      {listing.value !== null && items.length === 0 && (
+        <p class="empty muted">{prefix.value === '' ? empty : 'No name starts like this.'}</p>
+      )}
+      <Failure text={failure.value} />
+    </section>
+  );
+}

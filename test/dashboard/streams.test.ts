@@ -1,0 +1,62 @@
+// only in test:all
+// needs: chromium
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { exceedRetention, send } from '../main-group.js';
+import { openTab } from './browser.js';
+import { servedNode } from './served.js';
+
+describe('streams and consumers in the dashboard', () => {
+  const served = servedNode();
+  const append = (name: string) => send(served.node.url, 'POST', `/streams/${name}`, 1);
+
+  it('a stream that holds the log is named, and its page and consumer show when it was trimmed', async () => {
+    const { url } = served.node;
+    await send(url, 'PUT', '/consumers/balances', { streamPrefix: 'account/' });
+    await send(url, 'PUT', '/consumers/emails', { streamPrefix: 'user/' });
+    await append('account/ada');
+    await exceedRetention(url, { keepStreams: true });
+    // A request can be under way while the log is trimmed.
+    const { page, close } = await openTab(served.browser, url, /status of 410/);
+    await page.getByRole('link', { name: 'Stream account/ada' }).click();
+    await page.getByText('This stream holds').waitFor();
+    await exceedRetention(url, { keepStreams: false });
+    await page.getByText('All values up to revision 1 were deleted or trimmed.').waitFor();
+    await append('account/ada');
+    await page.getByText('The values below revision 2 were deleted or trimmed.').waitFor();
+    await page.getByRole('link', { name: 'Consumers' }).click();
+    await page.getByRole('row', { name: /^emails streams user\/\* .* up to date$/ }).waitFor();
+    await page.getByRole('row', { name: /^balances streams account\/\* .*\d (ms|s|min)$/ }).waitFor();
+    assert.equal(await page.getByText('Its next values were trimmed.').count(), 1);
+    await close();
+  });
+
+  it('the list of streams can be extended and searched, and opens a stream', async () => {
+    await Promise.all(Array.from({ length: 250 }, (_, at) => append(`order/${100 + at}`)));
+    const { page, close } = await openTab(served.browser, `${served.node.url}/#state/streams`);
+    await page.getByRole('button', { name: 'Show more' }).click();
+    await page.getByRole('link', { name: 'order/250' }).waitFor();
+    await page.getByRole('searchbox').fill('order/34');
+    await page.getByRole('link', { name: 'order/349' }).click();
+    await page.getByText('1 value').waitFor();
+    await close();
+  });
+
+  it("a truncation and a deletion are shown on the stream's page and in the log", async () => {
+    const { url } = served.node;
+    await Promise.all(Array.from({ length: 70 }, () => append('cart')));
+    await send(url, 'DELETE', '/streams/cart?before=11');
+    const { page, close } = await openTab(served.browser, `${url}/#state/streams/cart`);
+    await page.getByText('60 values').waitFor();
+    await page.getByRole('button', { name: 'Older' }).click();
+    await page.getByText('The values below revision 11 were deleted or trimmed.').waitFor();
+    assert.ok(await page.getByRole('button', { name: 'Older' }).isDisabled());
+    await page.goto(url);
+    await send(url, 'DELETE', '/streams/cart');
+    await page.getByRole('link', { name: /cart deleted$/ }).click();
+    await page.getByRole('cell', { name: 'cart truncated below revision 11' }).waitFor();
+    await page.getByRole('cell', { name: 'cart deleted', exact: true }).getByRole('link').click();
+    await page.getByText('This stream was deleted at revision 71.').waitFor();
+    await close();
+  });
+});
