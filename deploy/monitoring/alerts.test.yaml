@@ -246,7 +246,43 @@ tests:
           - exp_labels: { severity: warning, job: p, instance: a, group: events }
             exp_annotations:
               summary: The store of a is more than 80% full, and group events keeps 3MiB of values. A full store refuses writes.
-              action: Add space, or lower keepBytes in the retention of that group.
+              action: Add space, or run paxmesh status --group events for the commands that shorten its log. Lowering keepBytes does not help while a stream holds the log.
+
+  - name: a stream that holds a log raises one alert with its name
+    interval: 1m
+    input_series:
+      - { series: 'paxmesh_group_held_by{job="p", instance="a", group="events", stream="account/ada"}', values: 1x20 }
+      - { series: 'paxmesh_group_held_by{job="p", instance="b", group="events", stream="account/ada"}', values: 1x20 }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: PaxmeshStreamHoldsLog
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: PaxmeshStreamHoldsLog
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, group: events, stream: account/ada }
+            exp_annotations:
+              summary: Stream account/ada holds the log of group events beyond the limits of its retention, so the log will grow until the store is full.
+              action: Delete or truncate the stream with paxmesh streams delete. If you need its events, raise the limits and make sure that the stores have space.
+
+  - name: a consumer that lags raises an alert, unless only a slow node says so
+    interval: 1m
+    input_series:
+      - { series: 'paxmesh_consumer_lag_seconds{job="p", instance="a", group="events", consumer="emails"}', values: 0+60x20 }
+      - { series: 'paxmesh_consumer_lag_seconds{job="p", instance="b", group="events", consumer="emails"}', values: 0+60x20 }
+      - { series: 'paxmesh_consumer_lag_seconds{job="p", instance="a", group="events", consumer="balances"}', values: 0x20 }
+      - { series: 'paxmesh_consumer_lag_seconds{job="p", instance="b", group="events", consumer="balances"}', values: 0+60x20 }
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: PaxmeshConsumerLags
+        exp_alerts: []
+      - eval_time: 12m
+        alertname: PaxmeshConsumerLags
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, group: events, consumer: emails }
+            exp_annotations:
+              summary: Consumer emails in group events is 12m 0s behind.
+              action: Check that a process runs it, and read its errors. Run paxmesh consumers --group events to see whether it needs a reset.
 
   - name: clients with wrong tokens raise an alert, and a single one among others does not
     interval: 15s

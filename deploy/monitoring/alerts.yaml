@@ -50,7 +50,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The store of {{ $labels.instance }} is more than 80% full, and group {{ $labels.group }} keeps {{ $value | humanize1024 }}B of values. A full store refuses writes.
-          action: Add space, or lower keepBytes in the retention of that group.
+          action: Add space, or run paxmesh status --group {{ $labels.group }} for the commands that shorten its log. Lowering keepBytes does not help while a stream holds the log.
+      - alert: PaxmeshStreamHoldsLog
+        expr: max by (job, group, stream) (paxmesh_group_held_by) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Stream {{ $labels.stream }} holds the log of group {{ $labels.group }} beyond the limits of its retention, so the log will grow until the store is full.
+          action: Delete or truncate the stream with paxmesh streams delete. If you need its events, raise the limits and make sure that the stores have space.
       - alert: PaxmeshStateAlmostFull
         expr: paxmesh_state_bytes / paxmesh_state_bytes_max > 0.8
         for: 1m
@@ -97,6 +104,14 @@ groups:
         annotations:
           summary: The event loop of {{ $labels.instance }} is blocked for {{ $value | humanizeDuration }} at a time, and every commit waits for it.
           action: Give it more processor time, or move the app's long computations to another process or a worker thread.
+      - alert: PaxmeshConsumerLags
+        # A node that is catching up reports an old position, so the smallest lag counts.
+        expr: min by (job, group, consumer) (paxmesh_consumer_lag_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Consumer {{ $labels.consumer }} in group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.
+          action: Check that a process runs it, and read its errors. Run paxmesh consumers --group {{ $labels.group }} to see whether it needs a reset.
       - alert: PaxmeshQueueWaits
         expr: max by (job, group, queue) (paxmesh_jobs_oldest_seconds) > 600
         for: 1m
