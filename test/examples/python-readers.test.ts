@@ -1,4 +1,4 @@
-// Python's usual libraries read the feed with their default settings, and the consumer of docs/other-languages.md resumes.
+// Python's usual libraries read the feed with their default settings, and docs/recipes/follow.py resumes.
 // only in test:all
 // needs: python libraries
 import assert from 'node:assert/strict';
