@@ -63,6 +63,15 @@ test('the cluster switches when all nodes have had the new release for the pause
   assert.deepEqual(told.sort(), ['a', 'b', 'c']);
 });
 
+test('an idle cluster switches within a lease after the pause', async () => {
+  const { cluster, deploy, view } = await servers({}, { leaseMs: 4000 });
+  await deploy('abc', 2);
+  await cluster.run(VERSION_PAUSE_MS - 30_000);
+  await cluster.result(cluster.group('a').proposals.submit(VALUE));
+  await cluster.run(30_000 + 4000);
+  assert.equal(view('a').used, 2);
+});
+
 test('a node that goes back calls off the switch, and the pause begins again when it returns', async () => {
   const { cluster, deploy, used } = await servers();
   await deploy('abc', 2);

@@ -16,7 +16,7 @@ import { type LoneNodeOptions, loneNode } from '../engine/single-node.js';
 import { until } from '../until.js';
 
 export const VALUE_BYTES_MAX = 100_000;
-/** Long enough that no renewal gets between the values of a test. */
+/** Long enough that no renewal gets between the values of a test in the node's first minute. */
 const LEASE_MS = 3_600_000;
 
 export interface ServeOptions

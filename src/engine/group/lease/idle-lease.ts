@@ -11,17 +11,20 @@ import type { GroupLoop } from '../../loop/group-loop.js';
 import type { ExtendLease, LeaseExtended } from '../../messages.js';
 import type { Clock, PeerHello } from '../../ports.js';
 import type { Admission } from '../admission.js';
+import type { MachineReports } from '../peers/machine-reports.js';
 import type { PeerTracker } from '../peers/peer-tracker.js';
 import type { LeaseKeeper } from './lease-keeper.js';
 
 /** What this component uses. */
 interface Uses {
   readonly self: NodeId;
+  readonly isMain: boolean;
   readonly admission: Admission;
   readonly clock: Clock;
   readonly store: LogStore;
   readonly loop: GroupLoop;
   readonly replicated: ReplicatedState;
+  readonly reports: MachineReports;
   readonly tracker: PeerTracker;
   readonly lease: LeaseKeeper;
 }
@@ -30,6 +33,8 @@ interface Uses {
 const IDLE_ENTRIES = 3;
 /** The log gets a renewal after this many leases, because a restart of all nodes loses the group's time since the last entry. */
 const LEASES_MAX = 30;
+/** The renewals of `main` must reveal a broken disk within a minute. More would fill a log that is never trimmed. */
+const MAIN_RENEWAL_MS = 59_000;
 
 export class IdleLease {
   readonly #group: Uses;
@@ -51,17 +56,21 @@ export class IdleLease {
       this.#idleEntries = Math.min(this.#idleEntries, IDLE_ENTRIES - 1);
   }
 
+  renewBy({ startedAtMs, leaseMs }: MasterState): Millis {
+    return startedAtMs + (this.#group.isMain ? MAIN_RENEWAL_MS : LEASES_MAX * leaseMs);
+  }
+
   /** Called when the lease is due for renewal. Returns false if that must be in the log. */
-  ask({ renewal, startedAtMs: renewedAt, leaseMs }: MasterState, now: Millis): boolean {
-    const { admission, loop, self, tracker } = this.#group;
+  ask(state: MasterState, now: Millis): boolean {
+    const { admission, loop, replicated, reports, self, tracker } = this.#group;
     const open = this.#settledOpen;
     const voters = votersOf(tracker.current);
     if (open === null || tracker.liveVoters().length < voters.length) return false;
-    const waitsForTime = loop.deadlines.at('machines') !== NEVER;
-    const isIdle = this.#idleEntries >= IDLE_ENTRIES && now - renewedAt < LEASES_MAX * leaseMs && !waitsForTime;
+    const needsEntry = loop.deadlines.at('machines') !== NEVER || reports.nextProtocol > replicated.protocol;
+    const isIdle = this.#idleEntries >= IDLE_ENTRIES && now < this.renewBy(state) && !needsEntry;
     // Renewals alone would use up the last reserve in time.
     if (!isIdle && !admission.isAtLastReserve) return false;
-    const request: ExtendLease = { type: 'extend-lease', renewal, startedAtMs: Math.floor(now), open };
+    const request: ExtendLease = { type: 'extend-lease', renewal: state.renewal, startedAtMs: Math.floor(now), open };
     this.#asked = { request, missing: new Set(voters.map(({ id }) => id)) };
     for (const { id } of tracker.current.members) if (id !== self) loop.send(id, request);
     this.#ifStoreIsOwn(() => this.promised({ id: self, store: tracker.storeId }, request));
