@@ -4,7 +4,7 @@ import { sizeOf } from '../state/retention-advice.js';
 import { CLIENT_OPTIONS, type Client, missingIn, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed, milliseconds, print, printable } from './command.js';
 import { memberLine } from './member-line.js';
-import { upgradeLines } from './upgrade-lines.js';
+import { switchLines, upgradeLines } from './upgrade-lines.js';
 
 const LOOK_MS = 500;
 
@@ -64,7 +64,7 @@ immediately if this node cannot serve anyway.`,
     for (const line of [...fullStores(nodes, node.id).map(brief), ...losses(nodes, groups), ...heldLogs(groups)])
       print(line);
     print(stateLine(nodes));
-    for (const line of upgradeLines(nodes)) print(line);
+    for (const line of [...upgradeLines(nodes), ...switchLines(groups)]) print(line);
   },
 };
 

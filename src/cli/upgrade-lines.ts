@@ -1,4 +1,4 @@
-import type { ClusterNode } from '../engine/views.js';
+import type { ClusterNode, GroupStatus } from '../engine/views.js';
 
 const AND = new Intl.ListFormat('en-GB');
 
@@ -18,6 +18,20 @@ export function upgradeLines(nodes: readonly Pick<ClusterNode, 'id' | 'version' 
   const older = [...new Set(ahead.flatMap(({ waitsFor }) => waitsFor))].sort();
   const when = Number.isFinite(inMs) ? `is due in ${timeOf(inMs)}` : `waits for ${AND.format(older)}`;
   return [...lines, `nodes can go back until the switch to protocol ${next}, which ${when}`];
+}
+
+/** Says until when each machine can be rolled back. It only names the group that switches first, because there can be many. */
+export function switchLines(groups: readonly Pick<GroupStatus, 'group' | 'machineSwitches'>[]): readonly string[] {
+  const switches = groups.flatMap(({ group, machineSwitches }) =>
+    Object.entries(machineSwitches).map(([machine, next]) => ({ group, machine, ...next })),
+  );
+  const lines = new Map<string, string>();
+  for (const { group, machine, version, switchInMs } of switches.sort((a, b) => a.switchInMs - b.switchInMs)) {
+    if (lines.has(machine)) continue;
+    const when = switchInMs === 0 ? 'with its next command' : `in ${timeOf(switchInMs)}; you can roll back until then`;
+    lines.set(machine, `group ${group}: machine ${machine} switches to version ${version} ${when}`);
+  }
+  return [...lines.values()];
 }
 
 function timeOf(ms: number): string {
