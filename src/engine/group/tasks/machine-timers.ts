@@ -33,6 +33,7 @@ export class MachineTimers {
   readonly #master: Master;
   readonly #machines: readonly MachineState[];
   #pausedUntil: Millis = 0;
+  #proposedAt: Millis = 0;
   /** When the last entry was applied. */
   #appliedAt: Millis = 0;
   /** Machines whose last due command failed. Each waits alone, so that the others keep their times. */
@@ -76,6 +77,7 @@ export class MachineTimers {
     this.plan();
     const { loop, tracker } = this.#group;
     if (now < loop.deadlines.at('machines')) return;
+    this.#proposedAt = now;
     this.#pausedUntil = now + RETRY_MS;
     // Commands that cannot be proposed now would pile up.
     const canPropose = this.#master.isSelf || (loop.replica?.canPropose === true && tracker.hasQuorum());
@@ -98,8 +100,9 @@ export class MachineTimers {
       if (!isInternal(command)) continue;
       const machine = this.#group.replicated.machine(command.machine);
       if (machine?.due === undefined) continue;
-      this.#pausedUntil = Math.min(this.#pausedUntil, now + NEXT_MS);
-      if (outcomes[index]?.applied === true) {
+      // A defined machine needs one command for each timer, so its pause includes the time of the commit.
+      this.#pausedUntil = Math.min(this.#pausedUntil, (machine.runsDefinition ? this.#proposedAt : now) + NEXT_MS);
+      if (outcomes[index]?.applied === true || machine.runsDefinition) {
         this.#pauses.delete(machine);
         continue;
       }
@@ -136,7 +139,8 @@ export class MachineTimers {
       const draft = notPromise(machine.due?.(this.#group.time.timeMs, { version }));
       const { machine: name = machine.name } = draft ?? {};
       const isOwn = replicated.machine(name) === machine;
-      return { ...checkedDraft('due', draft, settings.valueBytesMax), machine: isOwn ? name : machine.name };
+      const bytesMax = machine.runsDefinition ? Number.POSITIVE_INFINITY : settings.valueBytesMax;
+      return { ...checkedDraft('due', draft, bytesMax), machine: isOwn ? name : machine.name };
     });
   }
 
