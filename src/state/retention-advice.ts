@@ -21,7 +21,7 @@ export function retentionAdvice(state: ReplicatedState, group: string, keptBytes
   // The other limits could end much more than the operator expects, once streams no longer hold the log.
   const onlyBySize = { keepStreams: false, keepBytes, keepInstances: Number.MAX_SAFE_INTEGER };
   return [
-    `the log of ${group} is kept from the first event of the stream ${stream}`,
+    `the log of ${group} is kept from the first event of the stream ${JSON.stringify(stream)}`,
     `to delete all events of that stream, but none of other streams (or with &before=N, only those below revision N): ${remove}${shorten}`,
     `to delete the events of all streams whenever they are ${older}: ${patch(onlyBySize)}`,
   ].join('; ');

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
 
 const MINUTE_MS = 60_000;
@@ -24,3 +25,17 @@ for (const leaseMs of [1000, 10_000, 45_000, 3_600_000]) {
     assert.ok(cluster.notes.some(({ node, name }) => node === voter && name === 'store-failed'));
   });
 }
+
+test('an expiry only makes an idle main commit more often in its last hour', async () => {
+  const cluster = await Cluster.start({ leaseMs: 10_000 });
+  const { log, proposals } = cluster.group('a');
+  const append = jsonDraft({ op: 'append', stream: 'cart', value: 1, ttlMs: 70 * MINUTE_MS });
+  await cluster.result(proposals.submit({ machine: 'stream', ...append }));
+  const commitsIn = async (minutes: number) => {
+    const before = log.applied;
+    await cluster.run(minutes * MINUTE_MS);
+    return log.applied - before;
+  };
+  assert.ok((await commitsIn(10)) < 15);
+  assert.ok((await commitsIn(10)) > 50);
+});

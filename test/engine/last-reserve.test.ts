@@ -148,6 +148,16 @@ test('a node that stays behind learns of a shorter retention', async () => {
   await cluster.until('c trims', () => cluster.group('c').checkpoints.retention.trimming === 'running');
 });
 
+test('a node that stays behind learns that a stream no longer holds the log', async () => {
+  const cluster = await withFullServer();
+  for (let count = 0; count < 200; count++) await send(cluster, 'a', 'kv', { op: 'add', key: 'k', by: 1 });
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ keepInstances: 300, keepDays: 0 }));
+  await cluster.until('c has the retention', () => cluster.group('c').status().heldBy === 'audit');
+  await cluster.run(1000);
+  await send(cluster, 'a', 'stream', { op: 'delete', stream: 'audit' });
+  await cluster.until('c has the deletion', () => cluster.group('c').status().heldBy === 'orders');
+});
+
 test('a node that stays behind learns that a group was removed', async () => {
   const cluster = await withFullServer();
   await cluster.result(cluster.node('a').groups.remove('acme', { timeoutMs: 5000 }));
@@ -176,7 +186,7 @@ test('a checkpoint of a peer does not renew the last reserve', async () => {
 test('a full node gives up the copy that it had before a checkpoint of a peer', async () => {
   const cluster = await withFullServer();
   const { id } = cluster.node('c').main;
-  await cluster.result(cluster.group('a').checkpoints.setRetention({ trimming: 'running' }));
+  await cluster.result(cluster.group('a').checkpoints.setRetention({ trimming: 'running', keepStreams: false }));
   await cluster.until('c trims', () => cluster.group('c').checkpoints.retention.trimming === 'running');
   await cluster.run(2500);
   cluster.kill('c');

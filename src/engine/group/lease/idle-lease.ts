@@ -1,6 +1,6 @@
 // Extends the lease of an idle group without writing to its log. Only a voter can acquire a lease, so it lasts if every voter promises
 // not to. If one doesn't answer, the master renews the lease in the log, where a majority is enough.
-import { type InstanceId, type Millis, NEVER, type NodeId } from '../../../core/ids.js';
+import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { mayVote, votersOf } from '../../../core/membership.js';
 import { MASTER } from '../../../state/format/batch.js';
 import type { Command } from '../../../state/format/command.js';
@@ -35,6 +35,8 @@ const IDLE_ENTRIES = 3;
 const LEASES_MAX = 30;
 /** The renewals of `main` must reveal a broken disk within a minute. More would fill a log that is never trimmed. */
 const MAIN_RENEWAL_MS = 59_000;
+/** If a deadline is more than this many of those pauses away, losing one in a restart hardly delays it. */
+const NEAR_RENEWALS = 60;
 
 export class IdleLease {
   readonly #group: Uses;
@@ -66,7 +68,8 @@ export class IdleLease {
     const open = this.#settledOpen;
     const voters = votersOf(tracker.current);
     if (open === null || tracker.liveVoters().length < voters.length) return false;
-    const needsEntry = loop.deadlines.at('machines') !== NEVER || reports.nextProtocol > replicated.protocol;
+    const isDueSoon = loop.deadlines.at('machines') < now + NEAR_RENEWALS * (this.renewBy(state) - state.startedAtMs);
+    const needsEntry = isDueSoon || reports.nextProtocol > replicated.protocol;
     const isIdle = this.#idleEntries >= IDLE_ENTRIES && now < this.renewBy(state) && !needsEntry;
     // Renewals alone would use up the last reserve in time.
     if (!isIdle && !admission.isAtLastReserve) return false;
