@@ -234,7 +234,7 @@ export class StoreCapacity {
     if (this.free <= 0) return this.explain(group);
     if (this.#measured.keptBytes >= NEGLIGIBLE_SHARE * total) {
       const percent = Math.floor(100 * (1 - free / total));
-      return `the store is nearly full (${percent} %): only ${this.#left} are left, and kept values aren't deleted to make space; ${this.#remedies(group)}`;
+      return `the store is nearly full (${percent} %): only ${this.#left} are left, and kept values aren't deleted to make space; ${this.remedies(group)}`;
     }
     if (!isShort) return null;
     return `the store is nearly full: only ${this.#left} are left, so old changes of keys, locks and other state are deleted early; ${this.#moreSpace}`;
@@ -244,14 +244,14 @@ export class StoreCapacity {
   explain(group?: string): string {
     const room = this.roomFor(0);
     if (room >= ROOM.deletes)
-      return `the store is full: only ${this.#left} are left, for operations that free space; ${this.#remedies(group)}`;
+      return `the store is full: only ${this.#left} are left, for operations that free space; ${this.remedies(group)}`;
     if (room === ROOM.none)
       return `the store is full, and has used up its last reserve; ${this.#moreSpace}, or restart this node and shorten the retention`;
     const accepted = `changes of the retention and of members, and removals of groups${room >= ROOM.removals ? ' and streams' : ''}`;
-    return `the store is full, and its last reserve is only for ${accepted}; ${this.#remedies(group, 'remove a group')}`;
+    return `the store is full, and its last reserve is only for ${accepted}; ${this.remedies(group, 'remove a group')}`;
   }
 
-  #remedies(asking: string | undefined, removal = 'delete data'): string {
+  remedies(asking: string | undefined, removal = 'delete data'): string {
     const { largest } = this.#measured;
     const [first] = largest;
     if (first === undefined) return `${removal}, or ${this.#moreSpace}`;
