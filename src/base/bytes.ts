@@ -12,6 +12,19 @@ const TWO_32 = 2 ** 32;
 const SHORT_STRING = 40;
 const SPARE_BYTES = 64;
 
+/** Returns the same memory as a Buffer. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+let lastName = { name: '', bytes: Buffer.alloc(0) };
+
+/** Returns a name in UTF-8, for `ByteReader.isNext`. It keeps the last one, because a reader looks for it in one record after another. */
+export function encodedName(name: string): Uint8Array {
+  if (name !== lastName.name) lastName = { name, bytes: Buffer.from(name) };
+  return lastName.bytes;
+}
+
 export class ByteWriter {
   #bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
   #at = 0;
@@ -260,6 +273,12 @@ export class ByteReader {
     return this.#bytes.subarray(at, at + length);
   }
 
+  /** Returns a reader of the next `length` bytes. */
+  part(length: number): ByteReader {
+    const at = this.#take(length);
+    return new ByteReader(this.#bytes, at, at + length);
+  }
+
   skip(length: number): void {
     this.#take(length);
   }
@@ -274,9 +293,10 @@ export class ByteReader {
   isNext(expected: Uint8Array): boolean {
     const length = this.count();
     const at = this.#take(length);
-    let same = 0;
-    while (same < length && this.#bytes[at + same] === expected[same]) same++;
-    return same === length && length === expected.length;
+    if (length !== expected.length) return false;
+    // Names usually differ at their end.
+    for (let index = length - 1; index >= 0; index--) if (this.#bytes[at + index] !== expected[index]) return false;
+    return true;
   }
 
   /** Reads a string. Rejects one with more than `bytesMax` before it allocates memory. */
