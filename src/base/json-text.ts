@@ -8,6 +8,10 @@ export const JSON_DEPTH_MAX = 500;
 const SCAN_DEPTH_MAX = JSON_DEPTH_MAX + 12;
 /** A scan pauses after about this many bytes. */
 const PIECE_BYTES = 64 * 1024;
+/** A value may be as deep in a transaction as it may be alone: inside the command, a list, an item and an operation. */
+export const LEVELS_AROUND_VALUES = 4;
+/** Scanning a shorter value again costs less than remembering its end. */
+const LONG_BYTES = 512;
 /** Longest name, number or white space. A scan only pauses between these, and in strings. */
 export const JSON_TOKEN_BYTES_MAX = 1024 * 1024;
 
@@ -35,6 +39,24 @@ export interface Slice {
 export interface Member extends Slice {
   /** How many levels deep it is nested. */
   readonly depth: number;
+  /** The long values near its top, if there are any. */
+  readonly longValues?: LongValues | undefined;
+}
+
+/** The ends of well-formed values by their starts, both counted from the start of the value around them. */
+type LongValues = ReadonlyMap<number, number>;
+
+/** Has an entry for the views that `viewOf` has returned. */
+const longValuesIn = new WeakMap<Uint8Array, LongValues>();
+
+/**
+ * Returns a view of a member's value, whose bytes must never change. Searching it for members and items skips the long values
+ * in it. Otherwise a value in a transaction would be scanned again for each level around it.
+ */
+export function viewOf(text: Buffer, { start, end, longValues }: Member): Buffer {
+  const view = text.subarray(start, end);
+  if (longValues !== undefined) longValuesIn.set(view, longValues);
+  return view;
 }
 
 /** Yields after each piece of a long text, so that others can run. */
@@ -76,22 +98,25 @@ export function* jsonScan(text: Uint8Array, depthMax = JSON_DEPTH_MAX, valuesMax
  */
 export function objectMembers(text: Buffer, at: number, known?: readonly string[]): Map<string, Slice> | null {
   const members = new Map<string, Member>();
-  return withoutPause(memberScan(text, skipBlanks(text, at), members, known)) === null ? null : members;
+  return withoutPause(memberScan(text, skipBlanks(text, at), members, known, longValuesIn.get(text))) === null
+    ? null
+    : members;
 }
 
 /** As objectMembers, of text that must be one object and nothing else. */
 export function wholeObject(text: Buffer, known: readonly string[]): Map<string, Slice> | null {
-  return withoutPause(objectScan(text, known));
+  return withoutPause(objectScan(text, known, undefined, longValuesIn.get(text)));
 }
 
-/** As wholeObject. Each value can be nested `depthMax` levels deep. */
+/** As wholeObject. Each value can be nested `depthMax` levels deep. Those in `checked` are skipped, and get a depth of 0. */
 export function* objectScan(
   text: Buffer,
   known: readonly string[],
   depthMax?: number,
+  checked?: LongValues,
 ): Scan<Map<string, Member> | null> {
   const members = new Map<string, Member>();
-  const end = yield* memberScan(text, skipBlanks(text, 0), members, known, depthMax);
+  const end = yield* memberScan(text, skipBlanks(text, 0), members, known, checked, depthMax);
   if (end === null) return null;
   if (skipBlanks(text, end) < text.length) throw unexpected(skipBlanks(text, end));
   return members;
@@ -103,6 +128,7 @@ function* memberScan(
   start: number,
   members: Map<string, Member>,
   known: readonly string[] | undefined,
+  checked: LongValues | undefined,
   depthMax?: number,
 ): Scan<number | null> {
   if (text[start] !== OPEN_BRACE) return null;
@@ -112,7 +138,7 @@ function* memberScan(
     const name =
       known?.find((each) => isQuoted(text, position, nameStop, each)) ?? nameAt(text, position, nameStop, known);
     const valueStart = afterColon(text, nameStop);
-    const end = shortEnd(text, valueStart);
+    const end = checked?.get(valueStart) ?? shortEnd(text, valueStart);
     const value = end === null ? yield* valueScan(text, valueStart, depthMax) : { start: valueStart, end, depth: 0 };
     members.set(name, value);
     position = nextItem(text, value.end, CLOSE_BRACE);
@@ -143,9 +169,10 @@ export function arrayItems(text: Buffer, at: number, itemsMax = Number.POSITIVE_
   let position = skipBlanks(text, at);
   if (text[position] !== OPEN_BRACKET) return null;
   const items: Slice[] = [];
+  const checked = longValuesIn.get(text);
   position = skipBlanks(text, position + 1);
   while (text[position] !== CLOSE_BRACKET && items.length < itemsMax) {
-    const end = valueEnd(text, position);
+    const end = checked?.get(position) ?? valueEnd(text, position);
     items.push({ start: position, end });
     position = nextItem(text, end, CLOSE_BRACKET);
   }
@@ -200,9 +227,11 @@ function* valueScan(
   depthMax = SCAN_DEPTH_MAX,
   valuesMax = Number.POSITIVE_INFINITY,
 ): Scan<Member> {
-  /** The closing byte of the container around `position`, and of those around that one. */
+  /** The closing byte of the container around `position`. */
   let closing = 0;
+  /** The starts of all containers around `position`. */
   const outer: number[] = [];
+  let longValues: Map<number, number> | undefined;
   let depth = 0;
   let position = at;
   let pauseAt = at + PIECE_BYTES;
@@ -213,27 +242,38 @@ function* valueScan(
       pauseAt = position + PIECE_BYTES;
     }
     if (closing === CLOSE_BRACE) position = afterColon(text, nameEnd(text, position));
+    let start = position;
     const first = text[position];
     if (first === OPEN_BRACE || first === OPEN_BRACKET) {
       if (outer.length === depthMax) throw new MalformedJson(`nested deeper than ${depthMax} levels`);
-      depth = Math.max(depth, outer.push(closing));
-      closing = first === OPEN_BRACE ? CLOSE_BRACE : CLOSE_BRACKET;
+      depth = Math.max(depth, outer.push(position));
+      closing = closingOf(first);
       position = skipBlanks(text, position + 1);
       if (text[position] !== closing) continue;
+      start = position;
     } else {
       position = shortEnd(text, position) ?? (yield* longStringEnd(text, position));
     }
     // A value has ended here, or an empty container is about to: close what ends with it.
     for (;;) {
-      if (closing === 0) return { start: at, end: position, depth };
+      if (closing === 0) return { start: at, end: position, depth, longValues };
+      if (position - start >= LONG_BYTES && outer.length <= LEVELS_AROUND_VALUES) {
+        longValues ??= new Map();
+        longValues.set(start - at, position - at);
+      }
       position = skipBlanks(text, position);
       if (text[position] !== closing) break;
-      closing = outer.pop() ?? 0;
+      start = outer.pop() as number;
+      closing = outer.length === 0 ? 0 : closingOf(text[outer[outer.length - 1] as number]);
       position += 1;
     }
     if (text[position] !== COMMA) throw unexpected(position);
     position = skipBlanks(text, position + 1);
   }
+}
+
+function closingOf(opening: number | undefined): number {
+  return opening === OPEN_BRACE ? CLOSE_BRACE : CLOSE_BRACKET;
 }
 
 function* longStringEnd(text: Uint8Array, at: number): Scan<number> {

@@ -8,7 +8,10 @@ import {
   jsonScan,
   MalformedJson,
   objectMembers,
+  objectScan,
+  viewOf,
   wholeObject,
+  withoutPause,
 } from '../../src/base/json-text.js';
 
 const isJson = (text: string): boolean => {
@@ -127,6 +130,35 @@ describe('members and items', () => {
         total(() => arrayItems(bytes, 0));
       }),
     );
+  });
+
+  const scanned = (json: string): Buffer => {
+    const line = Buffer.from(`{"machine":"kv", "value": ${json}}`);
+    return viewOf(line, withoutPause(objectScan(line, ['machine', 'value']))?.get('value') ?? assert.fail());
+  };
+  const outline = (text: Buffer, at = 0): unknown =>
+    Array.from(objectMembers(text, at)?.values() ?? arrayItems(text, at) ?? [], ({ start, end }) => {
+      return [start, end, outline(text, start)];
+    });
+
+  it('of a value that was scanned before are the same as in a copy of it', () => {
+    const values = fc.array(fc.jsonValue({ depthSize: 'large', maxDepth: 7 }));
+    fc.assert(
+      fc.property(values, fc.nat(3), fc.nat(600), (value, indent, length) => {
+        const json = JSON.stringify(value, (_, each) => (each === null ? 'é'.repeat(length) : each), indent);
+        const view = scanned(json.replaceAll('[]', `[${' '.repeat(length)}]`));
+        assert.deepEqual(outline(view), outline(Buffer.from(view)));
+      }),
+    );
+  });
+
+  it('are found without scanning a long value in a transaction again', () => {
+    const view = scanned(`{"then":[{"append":{"value":"${'x'.repeat(1000)}","stream":"a"}}]}`);
+    const expected = outline(view);
+    // A scan would stumble over this.
+    view.write('"', 500);
+    assert.deepEqual(outline(view), expected);
+    assert.equal(wholeObject(view, ['then'])?.size, 1);
   });
 
   it('of an object with unknown fields are refused', () => {

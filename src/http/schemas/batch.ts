@@ -1,7 +1,14 @@
 // What requests with many commands and those with many reads have in common: lines of JSON, and their limits.
 
 import { BadCommand, UnknownField } from '../../base/checks.js';
-import { isBlank, JSON_DEPTH_MAX, objectScan, type Scan, type Slice } from '../../base/json-text.js';
+import {
+  isBlank,
+  JSON_DEPTH_MAX,
+  LEVELS_AROUND_VALUES,
+  objectScan,
+  type Scan,
+  type Slice,
+} from '../../base/json-text.js';
 import type { WorkBudget } from '../../engine/loop/work-budget.js';
 import { commandBytesMaxFor } from '../../state/value-limit.js';
 import { faultOf, invalidRequest, PaxmeshError } from './problem.js';
@@ -9,12 +16,10 @@ import { faultOf, invalidRequest, PaxmeshError } from './problem.js';
 export const LINES_TYPE = 'application/x-ndjson';
 export const BATCH_ENTRIES_MAX = 10_000;
 const PIECE_BYTES = 64 * 1024;
-/** A value may be as deep in a transaction as it may be alone: inside the command, a list, an item and an operation. */
-export const LEVELS_AROUND_VALUES = 4;
 /** Bytes an entry may need in the body beside its value: names, machine, key. */
 const ENTRY_OVERHEAD_BYTES = 512;
 /** JSON writes a byte of text as up to six: \u0000. */
-const ESCAPE_FACTOR = 6;
+export const ESCAPE_FACTOR = 6;
 
 /** Returns the size limit for the JSON text of one command, which is checked before the text is read. */
 export function entryBytesMax(valueBytesMax: number): number {
