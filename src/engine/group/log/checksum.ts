@@ -13,7 +13,8 @@ export const checksumOf: ChecksumFunction = (previous, instance, value) => {
 
 /** Formats a checksum for the API, as 8 hex digits. */
 export function formatChecksum(checksum: number): string {
-  return checksum.toString(16).padStart(8, '0');
+  // V8 formats numbers from 2^31 on much more slowly.
+  return (checksum >>> 16).toString(16).padStart(4, '0') + (checksum & 0xffff).toString(16).padStart(4, '0');
 }
 
 /** Returns whether each entry follows from the one before it. */
