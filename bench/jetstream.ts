@@ -1,4 +1,4 @@
-// Three servers of NATS with a JetStream stream that has three replicas, and syncs every write.
+// Three servers of NATS with a JetStream stream that has three replicas.
 import type { ChildProcess } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,14 +7,22 @@ import { freePorts, type Processes, until } from './process.js';
 
 export interface JetStream {
   readonly children: readonly ChildProcess[];
-  append(text: string): Promise<unknown>;
+  append(text: string, subject?: string): Promise<unknown>;
+  /** Reads and parses the first `count` texts of the stream, or of one subject. */
+  read(count: number, subject?: string): Promise<void>;
+  /** Creates another stream on the same servers. */
+  another(name: string): Promise<JetStream>;
   /** Opens a connection to the stream's leader, and calls `seen` with each text that is appended from now on. */
   follow(seen: (text: string) => void): Promise<void>;
 }
 
 const TIMEOUT_MS = 60_000;
+const FETCHED_MAX = 2000;
+/** The cheapest kind of consumer. */
+const READER = { ack_policy: 'none', num_replicas: 1, mem_storage: true };
 
-export async function startJetStream(processes: Processes): Promise<JetStream> {
+/** By default, JetStream only syncs every two minutes. */
+export async function startJetStream(processes: Processes, { syncsEachWrite = true } = {}): Promise<JetStream> {
   program('nats-server');
   const { connect } = await client('@nats-io/transport-node');
   const { jetstream, jetstreamManager } = await client('@nats-io/jetstream');
@@ -25,27 +33,52 @@ export async function startJetStream(processes: Processes): Promise<JetStream> {
     const settings = [
       `server_name: n${index}`,
       `listen: 127.0.0.1:${ports[index]}`,
-      `jetstream { store_dir: "${join(processes.directory, `nats-${index}`)}", sync_interval: always }`,
+      `jetstream { store_dir: "${join(processes.directory, `nats-${index}`)}"${syncsEachWrite ? ', sync_interval: always' : ''} }`,
       `cluster { name: bench, listen: "127.0.0.1:${ports[3 + index]}", routes: ${JSON.stringify(routes)} }`,
     ];
     writeFileSync(file, settings.join('\n'));
     return processes.start('nats-server', ['-c', file]);
   });
   const open = (index: number) => connect({ servers: `127.0.0.1:${ports[index]}`, timeout: TIMEOUT_MS });
-  const create = async () => {
-    const { streams } = await jetstreamManager(await open(0));
-    return streams.add({ name: 'log', subjects: ['log'], num_replicas: 3 });
+  const another = async (name: string): Promise<JetStream> => {
+    const create = async () => {
+      const { streams } = await jetstreamManager(await open(0), { timeout: 1000 });
+      return streams.add({ name, subjects: [`${name}.*`], num_replicas: 3 });
+    };
+    const { cluster } = await until(() => create().catch(() => null));
+    const leader = Number(cluster.leader.slice(1));
+    const stream = jetstream(await open(leader), { timeout: TIMEOUT_MS });
+    const manager = await stream.jetstreamManager();
+    return {
+      children,
+      another,
+      append: (text, subject = 'all') => stream.publish(`${name}.${subject}`, text),
+      read: async (count, subject) => {
+        const info = await manager.consumers.add(name, { ...READER, filter_subject: subject && `${name}.${subject}` });
+        const consumer = stream.consumers.getConsumerFromInfo(info);
+        let left = count;
+        const fetchSome = async (): Promise<true | null> => {
+          const before = left;
+          for await (const message of await consumer.fetch({
+            max_messages: Math.min(left, FETCHED_MAX),
+            expires: 2000,
+          })) {
+            message.json();
+            left--;
+          }
+          return left < before || null;
+        };
+        // A new consumer can be on another server, and then needs a moment until it's reachable.
+        while (left > 0)
+          await until(() => fetchSome().catch((error) => (error.code === 503 ? null : Promise.reject(error))), 10_000);
+        await manager.consumers.delete(name, info.name);
+      },
+      follow: async (seen) => {
+        const { consumers } = jetstream(await open(leader), { timeout: TIMEOUT_MS });
+        const consumer = await consumers.get(name, { deliver_policy: 'new' });
+        await consumer.consume({ callback: (message: { string(): string }) => seen(message.string()) });
+      },
+    };
   };
-  const { cluster } = await until(() => create().catch(() => null));
-  const leader = Number(cluster.leader.slice(1));
-  const writer = jetstream(await open(leader), { timeout: TIMEOUT_MS });
-  return {
-    children,
-    append: (text) => writer.publish('log', text),
-    follow: async (seen) => {
-      const { consumers } = jetstream(await open(leader), { timeout: TIMEOUT_MS });
-      const consumer = await consumers.get('log', { deliver_policy: 'new' });
-      await consumer.consume({ callback: (message: { string(): string }) => seen(message.string()) });
-    },
-  };
+  return another('log');
 }

@@ -64,11 +64,16 @@ more processor time than it does.
 
 ${run('followers')}
 
-## Reading a stream
+## A log in volume
 
-One server reads a stream of ten values that are scattered over a log of 1 GB.
+The servers' processor time for each value, with the range of the rounds in brackets, so lower is better. 500 callers append to 1,000
+streams on three servers, which puts many values into each instance. A lone value has an instance of its own, as in most apps. Readers
+get their values from the store, not from a node's memory. Here JetStream doesn't sync its writes, while Paxmesh does.
 
-${run('streams', 'read')}
+${run('volume')}
+
+A restore and a copy move about 130 MB, and include the start of a process. The projection is a consumer with a \`batchSize\` of 999, which
+writes a key for each event while appends continue.
 
 ## Jobs
 
@@ -85,6 +90,7 @@ These programs in \`bench/\` print their own tables. Start them with \`node dist
 |---|---|
 | \`peers\` | keys, locks and appends beside Redis, Postgres, etcd and ZooKeeper |
 | \`orders\` | the processor time of a shop with a few orders a second, on Paxmesh and on Redis |
+| \`streams\` | reading a stream that's scattered over a log of 1 GB, and the memory of a million streams |
 | \`distance\` | writes with a delay between the nodes |
 | \`servers\`, \`servers-simulated\` | messages and processor time with up to nine servers |
 | \`failover\` | the time without commits when the master dies or freezes |
