@@ -28,10 +28,15 @@ export interface Round {
 
 export const ROUND_COLUMNS = ['commits a second', 'ratio', 'median', '99 %', 'processor time'];
 
-/** Returns the medians of the rounds. The ratio is the median of the ratios to `reference` in the same round. */
+/** Returns the medians of the rounds. The ratio is the median of the ratios to `reference` in the same round, with their range. */
 export function cellsOf(rounds: readonly Round[], reference: readonly Round[] | undefined): string[] {
   const of = (figure: keyof Round) => median(rounds.map((round) => round[figure]));
   const ratios = reference?.map(({ perSecond }, index) => (rounds[index]?.perSecond ?? Number.NaN) / perSecond);
-  const ratio = ratios === undefined ? '' : median(ratios).toFixed(2);
+  const ratio = ratios === undefined ? '' : ratioOf(ratios);
   return [count(of('perSecond')), ratio, ms(of('p50Ms')), ms(of('p99Ms')), `${count(of('cpuMicros'))} µs`];
+}
+
+function ratioOf(ratios: readonly number[]): string {
+  const [lowest, middle, highest] = [0, 0.5, 1].map((share) => quantile(ratios, share).toFixed(2));
+  return lowest === highest ? `${middle}` : `${middle} (${lowest} to ${highest})`;
 }

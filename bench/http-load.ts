@@ -1,4 +1,5 @@
 // A load generator that needs little processor time: raw sockets with keep-alive and one POST in flight on each.
+import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 
 export interface LoadOptions {
@@ -8,6 +9,8 @@ export interface LoadOptions {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
+  /** Gives each request a new idempotency key. */
+  readonly hasKeys?: boolean;
   readonly status: number;
   readonly durationMs: number;
 }
@@ -54,21 +57,20 @@ export async function load(options: LoadOptions): Promise<LoadResult> {
 
 function drive(
   target: URL,
-  { path, headers, body }: LoadOptions,
+  { path, headers, body, hasKeys }: LoadOptions,
   isOver: (now: number) => boolean,
   answered: (status: number, ms: number) => void,
 ): Promise<void> {
   const lines = Object.entries({ host: target.host, ...headers, 'content-length': String(Buffer.byteLength(body)) });
-  const request = Buffer.from(
-    `POST ${path} HTTP/1.1\r\n${lines.map(([name, value]) => `${name}: ${value}\r\n`).join('')}\r\n${body}`,
-  );
+  const start = `POST ${path} HTTP/1.1\r\n${lines.map(([name, value]) => `${name}: ${value}\r\n`).join('')}`;
   return new Promise((resolve, reject) => {
     const socket: Socket = connect({ host: target.hostname, port: Number(target.port), noDelay: true });
     let pending = '';
     let sentAt = 0;
     const send = () => {
       sentAt = performance.now();
-      socket.write(request);
+      const key = hasKeys ? `idempotency-key: ${randomUUID()}\r\n` : '';
+      socket.write(`${start}${key}\r\n${body}`);
     };
     socket.setEncoding('latin1');
     socket.on('connect', send);

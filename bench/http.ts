@@ -1,6 +1,9 @@
 // Commits over the network, beside etcd and JetStream: with plain HTTP requests, and with each system's client for Node.js. Values have
 // 100 bytes, and go to the leader. The systems take turns within each round. `node dist/bench/http.js [rounds] [seconds]`
 import type { ChildProcess } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { request } from 'node:http';
+import { json } from 'node:stream/consumers';
 import { Paxmesh } from '../packages/client/src/index.js';
 import { print } from '../scripts/program.js';
 import { cellsOf, quantile, ROUND_COLUMNS, type Round, table } from './figures.js';
@@ -16,6 +19,8 @@ const CALLERS = [64, 1];
 const warmUpMs = (callers: number) => (callers === 1 ? 20_000 : 4000);
 const VALUE = 'x'.repeat(100);
 const JSON_TYPE = { 'content-type': 'application/json' };
+
+type Write = Pick<LoadOptions, 'path' | 'body' | 'status' | 'hasKeys'>;
 
 interface Contestant {
   readonly name: string;
@@ -49,6 +54,8 @@ try {
       return withCalls('JetStream', children, () => append(VALUE));
     }),
     withCalls('Paxmesh, files', files.children, () => paxmesh.propose(VALUE)),
+    withCalls('Paxmesh, node:http with a key', files.children, () => postWithKey(files, proposal)),
+    overHttp('Paxmesh, plain HTTP with a key', files, { ...proposal, hasKeys: true }),
   ]);
 } finally {
   await processes.end();
@@ -82,11 +89,23 @@ function leaderOf({ urls, leader }: Cluster): URL {
   return urls[leader] as URL;
 }
 
-function overHttp(name: string, cluster: Cluster, request: Pick<LoadOptions, 'path' | 'body' | 'status'>): Contestant {
+function overHttp(name: string, cluster: Cluster, write: Write): Contestant {
   const targets = [leaderOf(cluster)];
   const run: Contestant['run'] = (connections, durationMs) =>
-    load({ ...request, headers: JSON_TYPE, targets, connections, durationMs });
+    load({ ...write, headers: JSON_TYPE, targets, connections, durationMs });
   return { name, children: cluster.children, run };
+}
+
+/** Writes as an app would without the client. Unlike the raw sockets of `overHttp`, this includes the time that node:http takes. */
+function postWithKey(cluster: Cluster, { path, body, status }: Write): Promise<unknown> {
+  const headers = { ...JSON_TYPE, 'idempotency-key': randomUUID() };
+  return new Promise((resolve, reject) => {
+    const sent = request(leaderOf(cluster), { method: 'POST', path, headers }, (answer) => {
+      if (answer.statusCode === status) resolve(json(answer));
+      else reject(new Error(`a write failed with status ${answer.statusCode}`));
+    });
+    sent.on('error', reject).end(body);
+  });
 }
 
 async function etcdClient(cluster: Cluster): Promise<Contestant> {

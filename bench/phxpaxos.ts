@@ -1,18 +1,19 @@
 // Commits with PhxPaxos, the C++ original, and with Paxmesh: three processes each, values of 100 bytes, and callers in the process of
 // the master. Both sync each write, run on this machine together and take turns.
-//   node dist/bench/phxpaxos.js PROGRAM [ROUNDS [SECONDS]]
-// PROGRAM is an executable that runs the nodes of PhxPaxos as bench/phxpaxos.cpp describes.
+//   node dist/bench/phxpaxos.js PROGRAM [ROUNDS [SECONDS [CHECKOUT…]]] [--callers 100,1000]
+// PROGRAM is an executable that runs the nodes of PhxPaxos as bench/phxpaxos.cpp describes. Each CHECKOUT is another build to compare.
 import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { mkdirSync, mkdtempSync, statSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { fail, print } from '../scripts/program.js';
 import { cellsOf, count, ROUND_COLUMNS, type Round, table } from './figures.js';
-import { cpuMs, freePorts, Processes } from './process.js';
+import { cpuMs, freePorts, Processes, ROOT } from './process.js';
 
-const [, , program, rounds = '3', seconds = '10'] = process.argv;
+const { positionals, values } = parseArgs({ allowPositionals: true, options: { callers: { type: 'string' } } });
+const [program, rounds = '3', seconds = '10', ...checkouts] = positionals;
 const WARM_UP_SECONDS = 4;
 /** V8 optimizes code after some thousand calls. A lone caller makes the most instances, and so warms up the code that each needs. */
 const LONE_WARM_UP_SECONDS = 25;
@@ -60,16 +61,22 @@ interface Contestant {
   run(load: Load, seconds: number): Promise<Result>;
 }
 
+interface Build extends Contestant {
+  watch(load: Load): Promise<Waits>;
+}
+
 if (program === undefined) fail('name the program that runs the nodes of PhxPaxos; bench/phxpaxos.cpp describes it');
 if (statSync(program, { throwIfNoEntry: false })?.isFile() !== true) fail(`${program} is not a program`);
+const loads = values.callers?.split(',').map(loadWith) ?? LOADS;
 const processes = new Processes();
 try {
-  const ours = await paxmesh();
+  const ours = await paxmesh('Paxmesh', ROOT);
   const contestants = [await original(resolve(program)), ours];
+  for (const checkout of checkouts) contestants.push(await paxmesh(basename(checkout), resolve(checkout)));
+  for (const build of contestants.slice(1)) await build.run(loadWith('1'), LONE_WARM_UP_SECONDS);
   const rows: string[][] = [];
-  for (const load of LOADS) {
-    const warmUp = load.callers === 1 ? LONE_WARM_UP_SECONDS : WARM_UP_SECONDS;
-    for (const contestant of contestants) await contestant.run(load, warmUp);
+  for (const load of loads) {
+    for (const contestant of contestants) await contestant.run(load, WARM_UP_SECONDS);
     const figures = contestants.map((): Round[] => []);
     for (let round = 0; round < Number(rounds); round++) {
       for (const [index, contestant] of contestants.entries()) figures[index]?.push(await measure(contestant, load));
@@ -83,10 +90,22 @@ try {
     );
   }
   print(table([['', 'callers', ...ROUND_COLUMNS], ...rows]));
+  if (checkouts.length === 0) await printWaits(ours);
+} finally {
+  await processes.end();
+}
+
+function loadWith(callers: string): Load {
+  return (
+    LOADS.find((load) => load.callers === Number(callers)) ?? fail(`--callers takes 1, 100 and 1000, not ${callers}`)
+  );
+}
+
+async function printWaits(ours: Build): Promise<void> {
   const waits = [
     ['slowest 1 %, callers', 'time', 'master runs', 'waits for a core', 'sleeps', 'in garbage collection'],
   ];
-  for (const load of LOADS) {
+  for (const load of loads) {
     const { totalMs, runningMs, waitingMs, collectingMs } = await ours.watch(load);
     const shares = [runningMs, waitingMs, Math.max(0, totalMs - runningMs - waitingMs), collectingMs];
     waits.push([
@@ -96,8 +115,6 @@ try {
     ]);
   }
   print(`\n${table(waits)}`);
-} finally {
-  await processes.end();
 }
 
 async function original(path: string): Promise<Contestant> {
@@ -123,10 +140,11 @@ async function original(path: string): Promise<Contestant> {
   };
 }
 
-async function paxmesh(): Promise<Contestant & { watch(load: Load): Promise<Waits> }> {
+async function paxmesh(name: string, root: string): Promise<Build> {
   const ports = (await freePorts(3)).join();
-  const file = fileURLToPath(new URL('./phxpaxos-node.js', import.meta.url));
-  const children = [0, 1, 2].map((place) => fork(file, [String(place), ports, processes.directory]));
+  const file = join(root, 'dist/bench/phxpaxos-node.js');
+  const directory = mkdtempSync(join(processes.directory, 'cluster-'));
+  const children = [0, 1, 2].map((place) => fork(file, [String(place), ports, directory]));
   for (const child of children) processes.add(child);
   const answers = await Promise.all(children.map(async (child) => (await once(child, 'message'))[0] as boolean));
   const master = children[answers.indexOf(true)] as ChildProcess;
@@ -135,7 +153,7 @@ async function paxmesh(): Promise<Contestant & { watch(load: Load): Promise<Wait
     return (await once(master, 'message'))[0];
   };
   return {
-    name: 'Paxmesh',
+    name,
     children,
     run: (load, seconds) => ask({ ...load, seconds }),
     watch: (load) => ask({ ...load, seconds: WATCH_SECONDS, isWatched: true }),
