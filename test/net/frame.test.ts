@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { createSecretKey } from 'node:crypto';
+import { createDecipheriv, createSecretKey } from 'node:crypto';
 import { describe, test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
@@ -8,7 +8,7 @@ import { FrameDecoder, FrameEncoder, type FrameEntry } from '../../src/net/codec
 import { anyEntry, messagesByType, withLaterType } from './messages.js';
 
 const NO_LIMIT = 2 ** 30;
-const key = createSecretKey(Buffer.from('a key of this test'));
+const key = createSecretKey(Buffer.alloc(32, 'a key of this test'));
 const accept: FrameEntry = {
   group: 'main',
   message: {
@@ -173,8 +173,19 @@ describe('a frame', () => {
     assert.deepEqual(decoder.decode(frames[1] ?? Buffer.alloc(0)), [accept]);
   });
 
+  test('each frame ends with a GMAC that has its own nonce', () => {
+    const encoder = new FrameEncoder(key);
+    const nonces = [encoder.finish(), encoder.finish()].map((frame) => {
+      const nonce = frame.subarray(0, 12);
+      const decipher = createDecipheriv('aes-256-gcm', key, nonce).setAuthTag(frame.subarray(-16));
+      assert.doesNotThrow(() => decipher.setAAD(frame.subarray(0, -16)).final());
+      return nonce;
+    });
+    assert.notDeepEqual(nonces[0], nonces[1]);
+  });
+
   test('a frame with another key, or without one, is refused', () => {
-    const other = createSecretKey(Buffer.from('another key'));
+    const other = createSecretKey(Buffer.alloc(32, 'another key'));
     assert.throws(() => new FrameDecoder(key).decode(encode([accept], other)), MalformedBytes);
     assert.throws(() => new FrameDecoder(key).decode(encode([accept])), MalformedBytes);
     assert.throws(() => new FrameDecoder(null).decode(encode([accept], key)), MalformedBytes);

@@ -4,7 +4,7 @@
 //
 // Either covers every byte before it, including the sequence. A frame is decoded whole or throws MalformedBytes, except
 // that messages of unknown types are skipped.
-import { createHmac, type KeyObject, timingSafeEqual } from 'node:crypto';
+import { createCipheriv, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, MalformedBytes } from '../../base/bytes.js';
 import type { GroupId } from '../../core/ids.js';
@@ -109,7 +109,12 @@ export class FrameDecoder {
   }
 }
 
-/** HMAC-SHA-256, cut to 16 bytes as in RFC 4868. */
+/**
+ * AES-256-GMAC (NIST SP 800-38D), with the head of the frame as its nonce. A nonce must never repeat under one key, so each encoder needs
+ * its own key. The handshake derives a new one for each direction of each link.
+ */
 function macOf(key: KeyObject, bytes: Uint8Array): Buffer {
-  return createHmac('sha256', key).update(bytes).digest().subarray(0, MAC_BYTES);
+  const cipher = createCipheriv('aes-256-gcm', key, bytes.subarray(0, HEAD_BYTES));
+  cipher.setAAD(bytes).final();
+  return cipher.getAuthTag();
 }
