@@ -3,12 +3,12 @@ import type { Command } from '../../../state/format/command.js';
 import { PaxmeshError } from '../../errors.js';
 import { PENDING_MAX } from '../../limits.js';
 import type { MemoryBudget } from '../../loop/memory-budget.js';
-import type { Proposal } from './proposal.js';
+import { FULL_COMMANDS, type Proposal } from './proposal.js';
 
 export class OpenProposals {
   readonly #memory: Pick<MemoryBudget, 'waitingBytes' | 'waitingBytesMax'>;
   readonly #all = new Set<Proposal>();
-  /** The proposal of each command of this node's callers. */
+  /** The proposals of this node's callers, by their first command. None has more than FULL_COMMANDS. */
   readonly #bySequence = new Map<number, Proposal>();
   #bytes = 0;
   #calls = 0;
@@ -48,7 +48,10 @@ export class OpenProposals {
 
   /** Returns the proposal that has the command of a caller on this node. */
   find(sequence: number): Proposal | undefined {
-    return this.#bySequence.get(sequence);
+    let first = sequence;
+    while (first > Math.max(0, sequence - FULL_COMMANDS) && !this.#bySequence.has(first)) first--;
+    const proposal = this.#bySequence.get(first);
+    return proposal !== undefined && sequence < first + proposal.commands.length ? proposal : undefined;
   }
 
   /** Throws overloaded. */
@@ -64,7 +67,6 @@ export class OpenProposals {
     proposal.commands.push(command);
     proposal.bytes += command.bytes.length;
     this.#count(proposal, 1);
-    this.#bySequence.set(command.id.sequence, proposal);
   }
 
   /** See Proposal.split. */
@@ -80,15 +82,14 @@ export class OpenProposals {
   delete(proposal: Proposal): boolean {
     if (!this.#all.delete(proposal)) return false;
     this.#count(proposal, -1);
-    if (proposal.source.type === 'caller') for (const { id } of proposal.commands) this.#bySequence.delete(id.sequence);
+    if (proposal.source.type === 'caller') this.#bySequence.delete(proposal.sequence);
     return true;
   }
 
   #enter(proposal: Proposal): void {
     this.#all.add(proposal);
     this.#count(proposal, 1);
-    if (proposal.source.type === 'caller')
-      for (const { id } of proposal.commands) this.#bySequence.set(id.sequence, proposal);
+    if (proposal.source.type === 'caller') this.#bySequence.set(proposal.sequence, proposal);
   }
 
   #count({ bytes, calls, isLocal, source }: Proposal, sign: 1 | -1): void {
