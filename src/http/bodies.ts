@@ -36,7 +36,7 @@ const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+\s*(?:;|$)/;
 export function receiveBodies(app: FastifyInstance): void {
   app.removeAllContentTypeParsers();
   // Fastify remembers the parser of a type that is named here, and looks for the general one at every request.
-  app.addContentTypeParser([JSON_TYPE, '*'], { parseAs: 'buffer' }, (request, body, done) => {
+  app.addContentTypeParser([JSON_TYPE, LINES_TYPE, '*'], { parseAs: 'buffer' }, (request, body, done) => {
     const { receive = smallJson } = request.routeOptions.config;
     try {
       const received = receive(body as Buffer, request.raw.headers, app.node.budget);

@@ -75,7 +75,7 @@ function send(
 ): void {
   const { method = 'GET', signal } = init;
   const body = init.body as string | Uint8Array | undefined;
-  const headers = { ...(init.headers as Readonly<Record<string, string>>), ...lengthOf(body) };
+  const headers = Object.assign({}, init.headers, lengthOf(body));
   const request = http.request(url, { method, headers, agent }, (answer) => {
     const { statusCode: status } = answer;
     const isRedirected = status >= 300 && status < 400 && answer.headers['location'] !== undefined;

@@ -287,10 +287,9 @@ export class Nodes {
     const { group } = this.#options;
     // fetch would resolve these as relative paths and request something else.
     if (/^\.{0,2}$/.test(group)) throw new PaxmeshError('invalid-request', `there is no group "${group}"`);
-    const minInstance = this.#minInstance(query['read']);
+    const own = { gid: query['gid'] ?? this.#gid ?? undefined, minInstance: this.#minInstance(query['read']) };
     let text = '';
-    const gid = query['gid'] ?? this.#gid ?? undefined;
-    for (const [name, value] of Object.entries({ ...query, gid, minInstance })) {
+    for (const [name, value] of Object.entries(Object.assign({}, query, own))) {
       if (value !== undefined) text += `${text === '' ? '?' : '&'}${name}=${encodeName(value)}`;
     }
     return `${this.#current}/v1/groups/${encodeName(group)}${path}${text}`;
@@ -312,8 +311,8 @@ export class Nodes {
 
 function textOf(line: Line): string {
   if (!('json' in line)) return `${JSON.stringify(line)}\n`;
-  const head = JSON.stringify({ ...line, json: undefined, value: 0 }).slice(0, -'0}'.length);
-  return `${head}${line.json}}\n`;
+  const others = JSON.stringify({ ...line, json: undefined }).slice(1, -1);
+  return `{${others}${others === '' ? '' : ','}"value":${line.json}}\n`;
 }
 
 /**
