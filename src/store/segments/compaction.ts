@@ -11,6 +11,7 @@ import { Mutex } from './mutex.js';
 import type { Quota } from './quota.js';
 import { positionsFile, type Segment, segmentFile } from './segment.js';
 import type { SegmentFiles } from './segment-files.js';
+import type { SegmentMap } from './segment-map.js';
 import type { SegmentSizes } from './segment-sizes.js';
 
 const COPY_BYTES = 1024 * 1024;
@@ -31,6 +32,7 @@ export interface OpenLog {
   readonly state: GroupStates;
   /** Ascending. The writer adds segments, and compaction removes them. */
   readonly segments: Segment[];
+  readonly map: SegmentMap;
   readonly reader: LogReader;
   readonly writer: LogWriter;
   readonly files: SegmentFiles;
@@ -52,6 +54,10 @@ export class Compaction {
   readonly #store: CompactedStore;
   /** Held by a pass, and by each step of `rewriteAll`, so that a trim only waits for one step. */
   readonly #mutex = new Mutex();
+  /** Caches `keptBytes` for closed segments that the log needs, so that a pass only examines those that have changed. */
+  readonly #needed = new Map<Segment, number>();
+  /** The first instance of each group when that cache was last updated. */
+  readonly #firsts = new Map<GroupId, InstanceId>();
   /** The files of segments with lower numbers aren't reused, because their bytes must leave the disk. */
   #reusedFrom = 0;
   #running: Promise<void> | null = null;
@@ -133,6 +139,7 @@ export class Compaction {
     const { segments, sizes, writer } = this.#log;
     if (this.#isStopped) throw new Error('the store was closed or reopened');
     await writer.saved;
+    this.#forgetChanged();
     // Without an index its end is checked against the segment that follows.
     const oldest = segments.find((segment) => !damaged.has(segment) || !segment.isIndexed);
     if (oldest === undefined || oldest.number >= this.#reusedFrom || damaged.has(oldest)) return false;
@@ -178,6 +185,7 @@ export class Compaction {
     const damaged = new Set<Segment>();
     for (let count = 0; count < segmentsMax; count++) {
       await writer.saved;
+      this.#forgetChanged();
       const unneeded = this.#findUnneeded();
       if (unneeded !== null) {
         await this.#remove(unneeded);
@@ -202,10 +210,26 @@ export class Compaction {
     else damaged.add(oldest);
   }
 
+  #forgetChanged(): void {
+    const { map, state } = this.#log;
+    for (const group of state.groups.keys()) {
+      const [former, first] = [this.#firsts.get(group) ?? 0, this.#firstOf(group)];
+      if (first === former) continue;
+      this.#firsts.set(group, first);
+      for (const { segment } of map.within(group, Math.min(former, first), Math.max(former, first)))
+        this.#needed.delete(segment);
+    }
+    for (const segment of map.changed) this.#needed.delete(segment);
+    map.changed.clear();
+  }
+
   /** Returns the oldest segment whose records were all trimmed or written again later, or null. */
   #findUnneeded(): Segment | null {
     for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
-      if (this.#neededIn(segment).next().done === true) return segment;
+      if (!this.#needed.has(segment)) {
+        if (this.#neededIn(segment).next().done === true) return segment;
+        this.#needed.set(segment, this.#keptBytes(segment));
+      }
       // Without an index its end is checked against the segment that follows.
       if (!segment.isIndexed) return null;
     }
@@ -280,11 +304,13 @@ export class Compaction {
   }
 
   #remove(segment: Segment): Promise<void> {
-    const { segments, reader, files, writer } = this.#log;
+    const { segments, map, reader, files, writer } = this.#log;
     return this.#store.write(async () => {
       // Its index may just be written again.
       await writer.saved;
       segments.splice(segments.indexOf(segment), 1);
+      map.remove(segment);
+      this.#needed.delete(segment);
       await reader.files.close(segment);
       // Without its index the segment would need the one that follows, which may be gone.
       try {
@@ -299,16 +325,20 @@ export class Compaction {
   }
 
   /** Estimates the size of the records in a segment that are not trimmed. */
-  #keptBytes({ positions }: Segment): number {
+  #keptBytes(segment: Segment): number {
+    const cached = this.#needed.get(segment);
+    if (cached !== undefined) return cached;
+    const { positions } = segment;
     let bytes = 0;
     for (const group of positions.groups) bytes += positions.bytesFrom(group, this.#firstOf(group));
     return bytes;
   }
 
   *#neededIn(segment: Segment): Generator<readonly [GroupId, InstanceId]> {
-    for (const group of segment.positions.groups) {
-      for (const instance of segment.positions.from(group, this.#firstOf(group))) {
-        if (this.#log.reader.segmentOf(group, instance) === segment) yield [group, instance];
+    for (const [group, { first, end }] of segment.positions.ranges()) {
+      for (const extent of this.#log.map.within(group, Math.max(first, this.#firstOf(group)), end)) {
+        if (extent.segment !== segment) continue;
+        for (let instance = extent.first; instance < extent.end; instance++) yield [group, instance];
       }
     }
   }

@@ -10,6 +10,7 @@ import { Positions } from './positions.js';
 import { note, recordsOf } from './recovery.js';
 import { encodeSegmentHeader, positionsFile, type Segment, seedOf, UNFINISHED } from './segment.js';
 import type { SegmentFiles } from './segment-files.js';
+import type { SegmentMap } from './segment-map.js';
 import type { SegmentSizes } from './segment-sizes.js';
 
 export interface LogStart {
@@ -19,6 +20,7 @@ export interface LogStart {
   readonly state: GroupStates;
   /** The writer adds to it. */
   readonly segments: Segment[];
+  readonly map: SegmentMap;
   /** Above every number that was ever used. */
   readonly nextNumber: number;
   /** The frame that the first one of this opening continues. */
@@ -79,7 +81,7 @@ export class LogWriter {
    * views of the memory that the new frame will use: `compileAll` copies them before `finish` does so.
    */
   async begin(records: readonly CopiedRecord[], batch: readonly GroupWrites[] = []): Promise<void> {
-    const { identity, epoch, secret, state, segments } = this.#start;
+    const { identity, epoch, secret, state, segments, map } = this.#start;
     const number = this.#number++;
     const seed = seedOf(number, secret);
     state.compileAll(records, this.#frame);
@@ -94,6 +96,7 @@ export class LogWriter {
     const size = this.#disk.traits.refusesWhenFull ? this.#sizes.segmentBytes : 0;
     const segment: Segment = { number, positions, size, isIndexed: false };
     segments.push(segment);
+    map.add(segment, frame.entries);
     const stateBytes = bytes.length - records.reduce((sum, { content }) => sum + content.length, 0);
     this.#current = { segment, file, seed, endMin: STATES_PER_SEGMENT * stateBytes };
     this.#ended(frame.header, bytes.length);
@@ -142,7 +145,7 @@ export class LogWriter {
    * this segment went missing. The older indexes come first, so that the next opening repeats an interrupted attempt.
    */
   async #saveIndex(segment: Segment): Promise<void> {
-    for (const older of this.#start.segments.filter(({ number }) => number < segment.number)) {
+    for (const older of this.#start.map.withReplaced().filter(({ number }) => number < segment.number)) {
       if (older.positions.hideReplaced(segment.positions)) await this.#writeIndex(older);
     }
     await this.#writeIndex(segment);
@@ -171,7 +174,7 @@ export class LogWriter {
 
   async #write(role: Role, batch: readonly GroupWrites[] = []): Promise<void> {
     if (this.#isEnded) throw new Error('the store is closed');
-    const { state } = this.#start;
+    const { state, map } = this.#start;
     const { segment, file, seed, endMin } = this.#open;
     const segmentEnd = Math.max(this.#sizes.segmentBytes, endMin);
     const frame = this.#frame.finish(seed, this.#last.flush + 1, this.#last.sum, role);
@@ -185,6 +188,7 @@ export class LogWriter {
     await file.write(frame.bytes, this.#position, batch);
     replay();
     note(segment.positions, this.#position, frame);
+    map.add(segment, frame.entries);
     this.#ended(frame.header, end);
   }
 

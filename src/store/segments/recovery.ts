@@ -21,6 +21,8 @@ import {
 import { readWatermark } from './watermark.js';
 
 const PIECE_BYTES = 1024 * 1024;
+/** A large store has more indexes than a process can have open files. */
+const OPEN_INDEXES_MAX = 64;
 
 export interface Recovered {
   readonly identity: StoreId;
@@ -108,7 +110,11 @@ class Recovery {
     // In parallel, because a server takes a while for each answer.
     const sizeOf = async (number: number) => [number, await this.#disk.size(segmentFile(number))] as const;
     const sizes = new Map(await Promise.all([...older, newest, ...newer].map(sizeOf)));
-    const indexes = await Promise.all(older.map((number) => this.#savedPositions(number)));
+    const indexes: (Positions | null)[] = [];
+    while (indexes.length < older.length) {
+      const numbers = older.slice(indexes.length, indexes.length + OPEN_INDEXES_MAX);
+      indexes.push(...(await Promise.all(numbers.map((number) => this.#savedPositions(number)))));
+    }
     const add = (number: number, positions: Positions | null, isIndexed: boolean): void => {
       if (positions === null) return;
       this.#segments.push({ number, positions, isIndexed, size: sizes.get(number) ?? 0 });
