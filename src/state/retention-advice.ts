@@ -36,7 +36,7 @@ function gainOfDeleting(state: ReplicatedState, retention: Retention): string {
   const next = state.features.secondOldestValue(STREAM);
   const byLimits = marks.firstWanted(retention);
   const end = next === undefined ? byLimits : Math.min(byLimits, skipped.numberOf(next.instance));
-  const size = sizeOf(Math.max(1, marks.bytesFrom(state.firstWanted()) - marks.bytesFrom(end)));
+  const size = sizeOf(Math.max(1, marks.bytesIn([{ first: state.firstWanted(), end }], 'diskBytes')));
   return end < byLimits ? `only about ${size}, because ${JSON.stringify(next?.name)} holds the rest` : `about ${size}`;
 }
 

@@ -7,9 +7,13 @@ import type { StoreOptions } from '../../src/store/segments/segment-store.js';
 const SEGMENT_BYTES = 64 * 1024;
 
 /** `identity`: the name of a new store. */
-export function simulatedOptions(clock: Pick<Clock, 'now' | 'after'>, identity: StoreId): StoreOptions {
+export function simulatedOptions(
+  clock: Pick<Clock, 'now' | 'after'>,
+  identity: StoreId,
+  segmentBytes: number = SEGMENT_BYTES,
+): StoreOptions {
   return {
-    segmentBytes: SEGMENT_BYTES,
+    segmentBytes,
     now: () => clock.now(),
     pause: (ms) => new Promise((resolve) => void clock.after(ms, resolve)),
     newStore: () => ({ identity, secret: 1 }),

@@ -25,8 +25,8 @@ const PORTION_SHARE = 1 / 16;
 const PORTION_BYTES_MAX = 4 * MEGABYTE;
 /** What an entry costs in a store besides its value, at most. */
 const ENTRY_BYTES = 512;
-/** A log can take this many times the size of its values. */
-const LOG_FACTOR = 4;
+/** With ENTRY_BYTES, a log counts as at most this many times its size on disk. */
+const LOG_FACTOR = 2;
 
 /**
  * What a store still has room for. Each level includes those below it: changes of the retention, of members and of groups; removals
