@@ -19,7 +19,7 @@ export async function restoreStore(
   backup: AsyncIterable<Uint8Array>,
   { erasure, ...options }: Pick<StoreOptions, 'disk'> & Pick<RestoreOptions, 'erasure'> = {},
 ): Promise<readonly RestoredGroup[]> {
-  const store = await createStore(address, { node: id, allowUnsafe, ...options });
+  const store = await createStore(address, { node: id, allowUnsafe, preallocates: false, ...options });
   try {
     // Opening a store in Redis would stop the node that uses it. Whatever else is wrong, opening it reports that.
     const found = await store.inspect().catch(() => null);

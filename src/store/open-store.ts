@@ -14,6 +14,8 @@ export interface StoreOptions {
   readonly cluster?: ClusterIdentity;
   /** A server that takes longer for a write counts as failed. */
   readonly timeoutMs?: number;
+  /** False for a restore, which would otherwise write every byte twice, first as a zero. */
+  readonly preallocates?: boolean;
   /** Takes the place of the disk that the setting names. */
   readonly disk?: Disk | undefined;
 }
@@ -23,7 +25,7 @@ const REDIS_SCHEMES: readonly string[] = ['redis:', 'rediss:', 'redis+unix:'];
 export async function createStore(url: string, options: StoreOptions): Promise<LogStore> {
   const disk = options.disk ?? (await diskAt(url, options));
   const { SegmentStore } = await import('./segments/segment-store.js');
-  return new SegmentStore(disk);
+  return new SegmentStore(disk, { preallocates: options.preallocates });
 }
 
 async function diskAt(url: string, { node, allowUnsafe = false, cluster, timeoutMs }: StoreOptions): Promise<Disk> {

@@ -57,6 +57,11 @@ for (const release of releases()) {
     const config = loadConfig({ PAXMESH_NODE: 'a', PAXMESH_STORE: store });
     const backup = gunzipSync(await readFile(join(SAMPLES, release, 'backup.gz')));
     await restoreStore(config, Readable.from([backup]));
+    const segment = await readFile(join(directory, `${release}-restored`, segmentFile(1)));
+    assert.ok(
+      segment.subarray(-512).some((byte) => byte !== 0),
+      'a restore writes no zeros ahead of the log',
+    );
     const app = await host({ store, machines: [count] });
     await app.ready();
     await app.paxmesh.whenReady();

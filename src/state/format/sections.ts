@@ -51,7 +51,7 @@ export async function* writeSections(
   yield frame(FRAME.end, Buffer.alloc(0));
 }
 
-/** Returns the sections of a stream. One that the caller does not read is read and checked all the same. */
+/** Returns the sections of a stream, which must not reuse its blocks. Sections that the caller skips are checked, too. */
 export async function* readSections(stream: SectionSource['chunks']): AsyncGenerator<Section> {
   const reader = new FrameReader(stream);
   for (;;) {
@@ -104,6 +104,7 @@ function frame(kind: number, bytes: Uint8Array): Buffer {
 
 class FrameReader {
   readonly #blocks: Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
+  /** The unread part of the last block. */
   #held: Buffer = Buffer.alloc(0);
 
   constructor(stream: SectionSource['chunks']) {
@@ -111,25 +112,29 @@ class FrameReader {
   }
 
   async next(): Promise<{ readonly kind: number; readonly bytes: Buffer }> {
-    await this.#have(HEADER_BYTES);
-    const length = this.#held.readUInt32BE(1);
+    const header = await this.#take(HEADER_BYTES);
+    const length = header.readUInt32BE(1);
     if (length > CHUNK_BYTES_MAX) throw new SnapshotDamaged('a chunk is too long');
-    await this.#have(HEADER_BYTES + length);
-    const kind = this.#held[0] ?? 0;
-    const bytes = this.#held.subarray(HEADER_BYTES, HEADER_BYTES + length);
-    this.#held = this.#held.subarray(HEADER_BYTES + length);
-    return { kind, bytes };
+    return { kind: header[0] ?? 0, bytes: await this.#take(length) };
   }
 
   async isAtEnd(): Promise<boolean> {
     return this.#held.length === 0 && (await this.#blocks.next()).done === true;
   }
 
-  async #have(bytes: number): Promise<void> {
-    while (this.#held.length < bytes) {
+  /** Returns a view, unless the bytes span several blocks. */
+  async #take(length: number): Promise<Buffer> {
+    const pieces: Buffer[] = [];
+    let left = length;
+    while (this.#held.length < left) {
+      if (this.#held.length > 0) pieces.push(this.#held);
+      left -= this.#held.length;
       const { done, value } = await this.#blocks.next();
       if (done === true) throw new SnapshotDamaged('the snapshot is cut short');
-      this.#held = this.#held.length === 0 ? Buffer.from(value) : Buffer.concat([this.#held, value]);
+      this.#held = Buffer.from(value.buffer, value.byteOffset, value.length);
     }
+    const last = this.#held.subarray(0, left);
+    this.#held = this.#held.subarray(left);
+    return pieces.length === 0 ? last : Buffer.concat([...pieces, last]);
   }
 }

@@ -12,6 +12,8 @@ const SPARES_MAX = 2;
 
 interface PreparationOptions {
   readonly sizes: SegmentSizes;
+  /** If false, the frames themselves make the files grow. */
+  readonly preallocates: boolean;
   readonly pause: (ms: number) => Promise<void>;
   readonly failed: (error: unknown) => void;
 }
@@ -76,12 +78,14 @@ export class Preparation implements SegmentFiles {
   async reserve(end: number): Promise<boolean> {
     const current = this.#current;
     if (current === null) return false;
+    if (!this.#options.preallocates) return true;
     while (current.ready < end) if (!(await this.#extend(current))) return false;
     return true;
   }
 
   advance(position: number): void {
     this.#position = position;
+    if (!this.#options.preallocates) return;
     if (this.#isStopped || this.#running !== null || this.#ahead >= this.#goal) return;
     this.#running = this.#prepare().finally(() => {
       this.#running = null;
