@@ -32,11 +32,12 @@ export const ROUND_COLUMNS = ['commits a second', 'ratio', 'median', '99 %', 'pr
 export function cellsOf(rounds: readonly Round[], reference: readonly Round[] | undefined): string[] {
   const of = (figure: keyof Round) => median(rounds.map((round) => round[figure]));
   const ratios = reference?.map(({ perSecond }, index) => (rounds[index]?.perSecond ?? Number.NaN) / perSecond);
-  const ratio = ratios === undefined ? '' : ratioOf(ratios);
+  const ratio = ratios === undefined ? '' : withRange(ratios, (each) => each.toFixed(2));
   return [count(of('perSecond')), ratio, ms(of('p50Ms')), ms(of('p99Ms')), `${count(of('cpuMicros'))} µs`];
 }
 
-function ratioOf(ratios: readonly number[]): string {
-  const [lowest, middle, highest] = [0, 0.5, 1].map((share) => quantile(ratios, share).toFixed(2));
+/** Returns the median, with the lowest and the highest figure in brackets. */
+export function withRange(figures: readonly number[], format: (figure: number) => string): string {
+  const [lowest, middle, highest] = [0, 0.5, 1].map((share) => format(quantile(figures, share)));
   return lowest === highest ? `${middle}` : `${middle} (${lowest} to ${highest})`;
 }

@@ -35,8 +35,8 @@ const page = `# Benchmarks
   and 99 % take less than ${quantile(syncs, 0.99).toFixed(2)} ms.
 - **Versions:** ${versions.join(', ')}.
 - **Method:** values have 100 bytes, and every system syncs each commit to disk. The systems warm up and then take turns. Each figure is
-  the median of several rounds, and a ratio compares commits a second with the first system in the same round. Processor time is
-  that of all three servers for one commit.
+  the median of several rounds, and a ratio compares commits a second with the first system in the same round. The brackets have
+  the range of the rounds. Processor time is that of all three servers for one commit.
 
 With so few cores, this mostly measures processor time. On separate machines, add a round trip to each commit.
 
@@ -44,16 +44,17 @@ With so few cores, this mostly measures processor time. On separate machines, ad
 
 Each caller sends a write to the leader and waits for the answer. First with one plain HTTP request for each write, and then with each
 system's client for Node.js. Ours sends concurrent calls in [one request](http-api.md#many-commands-in-one-request). JetStream has three replicas and
-\`sync_interval: always\`.
+\`sync_interval: always\`. Plain HTTP comes from raw sockets, which cost the caller almost nothing. The client adds an idempotency key and uses
+\`node:http\`, so the second table also has those two steps on their own.
 
-${run('http')}
+${run('http', '5', '1')}
 
 ## PhxPaxos
 
 The C++ original and Paxmesh, with the callers in the master's process. The second table shows what the thread of our master did
 during the slowest commits. It sleeps while it waits for a disk or for a peer, and garbage collection is part of the other columns.
 
-${phxpaxos === undefined ? 'This run left PhxPaxos out.' : run('phxpaxos', phxpaxos, '3', '2')}
+${phxpaxos === undefined ? 'This run left PhxPaxos out.' : run('phxpaxos', phxpaxos, '7', '1')}
 
 Paxmesh can't match PhxPaxos for a lone commit: three bare Node.js processes that only pass a message and sync a write already need
 more processor time than it does.

@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fail, parseCount, parseOptions, print } from '../scripts/program.js';
 import type { GroupStatus } from '../src/engine/views.js';
 import { BOOKMARK_MS } from '../src/http/limits.js';
-import { count, median, table } from './figures.js';
+import { count, median, table, withRange } from './figures.js';
 import { cliOf, cpuMs, freePorts, Processes, ROOT, spawnNode, until } from './process.js';
 import { type Build, type Log, REPLAYS_MAX, startBuild, startPeers } from './volume-logs.js';
 
@@ -268,10 +268,6 @@ function printRows(): void {
     return [name, withRange(own, amount), ...compared];
   });
   print(table([['', ours, ...others.flatMap((other) => [other, 'ratio'])], ...lines]));
-}
-
-function withRange(figures: readonly number[], format: (figure: number) => string): string {
-  return `${format(median(figures))} (${format(Math.min(...figures))} to ${format(Math.max(...figures))})`;
 }
 
 /** Returns the servers' processor time for each of `count` things that `run` does. */

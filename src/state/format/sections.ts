@@ -2,6 +2,7 @@
 // and the stream with a mark, so a reader knows that it has seen all of it unchanged. Damage throws SnapshotDamaged, nothing
 // else does.
 import { crc32 } from 'node:zlib';
+import { asBuffer } from '../../base/bytes.js';
 
 export class SnapshotDamaged extends Error {
   override readonly name = 'SnapshotDamaged';
@@ -131,7 +132,7 @@ class FrameReader {
       left -= this.#held.length;
       const { done, value } = await this.#blocks.next();
       if (done === true) throw new SnapshotDamaged('the snapshot is cut short');
-      this.#held = Buffer.from(value.buffer, value.byteOffset, value.length);
+      this.#held = asBuffer(value);
     }
     const last = this.#held.subarray(0, left);
     this.#held = this.#held.subarray(left);
