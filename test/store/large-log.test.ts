@@ -110,3 +110,20 @@ test('a record is found in the newest segment that has it, in whatever order rec
     { numRuns: 500 },
   );
 });
+
+test('a trim frees the space of a record that an idle group has repeated in every segment', async () => {
+  const disk = new MemoryDisk();
+  const store = new SegmentStore(disk, { segmentBytes: 256 * 1024 });
+  await store.open();
+  await store.commit(one('idle', record(0, 'x'.repeat(60_000))));
+  for (let at = 0; at < 2000; at++) {
+    await store.commit(one('kept', record(at, 'x'.repeat(4500))));
+    await store.commit(one('trimmed', record(at, 'x'.repeat(5500))));
+  }
+  await store.trim('trimmed', 1999);
+  const before = disk.files.size;
+  await store.commit(one('idle', record(1, 'x')));
+  await store.trim('idle', 1);
+  await store.close();
+  assert.ok(disk.files.size < 0.9 * before, `${disk.files.size} of ${before} files`);
+});

@@ -216,8 +216,10 @@ export class Compaction {
       const [former, first] = [this.#firsts.get(group) ?? 0, this.#firstOf(group)];
       if (first === former) continue;
       this.#firsts.set(group, first);
-      for (const { segment } of map.within(group, Math.min(former, first), Math.max(former, first)))
-        this.#needed.delete(segment);
+      const range = { first: Math.min(former, first), end: Math.max(former, first) };
+      // The sizes include replaced records, which the map doesn't list.
+      for (const segment of this.#needed.keys())
+        if (segment.positions.overlaps(group, range)) this.#needed.delete(segment);
     }
     for (const segment of map.changed) this.#needed.delete(segment);
     map.changed.clear();
