@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import fc from 'fast-check';
 import { MemoryDisk } from '../../src/store/segments/memory-disk.js';
+import { OpenSegments } from '../../src/store/segments/open-segments.js';
 import { LOST, Positions } from '../../src/store/segments/positions.js';
 import type { Segment } from '../../src/store/segments/segment.js';
 import { SegmentMap } from '../../src/store/segments/segment-map.js';
@@ -126,4 +127,17 @@ test('a trim frees the space of a record that an idle group has repeated in ever
   await store.trim('idle', 1);
   await store.close();
   assert.ok(disk.files.size < 0.9 * before, `${disk.files.size} of ${before} files`);
+});
+
+test('a read of one small record reads a few sectors, and a read of many needs few calls', async (t) => {
+  const store = new SegmentStore(new MemoryDisk(), { segmentBytes: 2 ** 20 });
+  await store.open();
+  await append(store, 0, 500);
+  const { mock } = t.mock.method(OpenSegments.prototype, 'read');
+  await store.read('main', 100, 1, 2 ** 20);
+  assert.equal(mock.callCount(), 1);
+  assert.ok(mock.calls.every((call) => call.arguments[2] <= 8 * 1024));
+  assert.equal((await store.read('main', 0, 500, 2 ** 20)).length, 500);
+  assert.ok(mock.callCount() < 6, `${mock.callCount()} reads`);
+  await store.close();
 });

@@ -1,0 +1,42 @@
+// Readers must not fetch much more of the log than they return.
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { LogCache } from '../../../src/engine/group/log/log-cache.js';
+import { batchOf } from '../../../src/features/consumers/batches.js';
+import { pageOf } from '../../../src/features/streams/reading.js';
+import type { Stream } from '../../../src/features/streams/streams.js';
+import { jsonDraft } from '../../../src/state/state-machine.js';
+import { Cluster } from '../../sim/cluster.js';
+
+async function append(cluster: Cluster, stream: string, value: string): Promise<number> {
+  // biome-ignore lint/suspicious/noThenProperty: a transaction has this member
+  const command = { machine: 'kv', ...jsonDraft({ op: 'transaction', then: [{ append: { stream, value } }] }) };
+  return (await cluster.result(cluster.group('a').proposals.submit(command))).instanceId;
+}
+
+/** Returns a function that counts the instances that were fetched since this call. */
+function countFetched(t: TestContext): () => Promise<number> {
+  const { mock } = t.mock.method(LogCache.prototype, 'read');
+  return async () => (await Promise.all(mock.calls.map(({ result }) => result))).flat().length;
+}
+
+test('loading a stream skips the large instances between its values', async (t) => {
+  const cluster = await Cluster.start();
+  for (let at = 0; at < 50; at++) await append(cluster, `s${at % 10}`, 'x'.repeat(20_000));
+  const { log, machines } = cluster.group('a');
+  const fetched = countFetched(t);
+  const stream = machines.present('stream', 's0') as Stream;
+  const page = await cluster.result(pageOf(stream, { revision: 1, instance: 0 }, 1000, log));
+  assert.deepEqual([page.length, await fetched()], [5, 5]);
+});
+
+test("a consumer's batch only fetches one value more than it returns", async (t) => {
+  const cluster = await Cluster.start();
+  const instance = await append(cluster, 's', 'x');
+  for (let at = 0; at < 100; at++) await append(cluster, 's', 'x');
+  const { log } = cluster.group('a');
+  const fetched = countFetched(t);
+  const backlog = { streamPrefix: 's', machines: null, instance, handled: 0, wallMs: 0, last: log.applied };
+  const { values } = await cluster.result(batchOf(backlog, 35, log));
+  assert.deepEqual([values.length, await fetched()], [35, 36]);
+});
