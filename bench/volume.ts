@@ -29,13 +29,15 @@ const STREAMS = 1000;
 const SMALL = { name: '170 bytes', value: eventOf(200), count: 50_000 };
 const LARGE = { name: '4 KB', value: eventOf(4000), count: 10_000 };
 const LONE = { value: { amount: 10 }, count: 10_000, replays: 2, appendMs: 1500 };
+/** Until then, an append of 4 KB takes two to three times as long, because V8 is still compiling. */
+const WARM_UP_APPENDS = 30_000;
 const LOADS = 50;
 const WATCHES = 2000;
 const CONSUMERS = 100;
 const PROJECTION = { count: 1_000_000, batchSize: 999, appendEveryMs: 10 };
 const MOVED_VALUES = 30_000;
 /** More than a node keeps of its log in memory. */
-const FILLER_MB = 40;
+const FILLER_MB = 34;
 /** New watches and consumers are idle after this time. */
 const SETTLE_MS = 1000;
 
@@ -67,11 +69,13 @@ async function batches(processes: Processes): Promise<void> {
   for (const [index, { name, value, count }] of [SMALL, LARGE].entries()) {
     const append = (log: Log, category: string, count: number) =>
       inParallel(count, CALLERS, (at) => log.append(category, at % STREAMS, value));
-    const category = `read-${index}`;
-    for (const log of logs) await append(log, category, count);
+    for (const log of logs) await append(log, 'other', WARM_UP_APPENDS);
     await takeTurns(logs, async (log) => ({
       [`append ${name}, µs`]: await micros(log, count / 4, () => append(log, 'other', count / 4)),
     }));
+    // These come last, because a server keeps searching later values until its reader disconnects.
+    const category = `read-${index}`;
+    for (const log of logs) await append(log, category, count);
     for (const build of builds) await pushOutOfMemory(build);
     const each = count / STREAMS;
     await takeTurns(logs, async (log) => ({
