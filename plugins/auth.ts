@@ -17,7 +17,7 @@ declare module 'fastify' {
     role?: TokenRole | 'open';
     /** Tokens for a single group can use this route, and only see their group. */
     showsOwnGroup?: boolean;
-    /** The route decides which servers carry a group, so a token for that group is not enough. */
+    /** The route decides which servers host a group, so a token for that group is not enough. */
     needsAllGroups?: boolean;
     /** Only tokens from PAXMESH_TOKENS can use this route, so that clients can't lock out the operators. */
     needsConfiguredToken?: boolean;

@@ -32,8 +32,8 @@ export const isAdmin = computed(() => cluster.value?.role === 'admin');
 /** The report of the node that has applied most. */
 export const status = computed(() => statusOf(group.value));
 export const members = computed<readonly MemberView[]>(() => status.value?.members ?? []);
-/** The nodes that carry the selected group. */
-export const carriers = computed(() => {
+/** The nodes that host the selected group. */
+export const groupHosts = computed(() => {
   return cluster.value?.nodes.filter((node) => members.value.some(({ id }) => id === node.id)) ?? [];
 });
 export const master = computed(() => masterOf(group.value));

@@ -3,9 +3,9 @@ import { signal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import {
   type ClusterNode,
-  carriers,
   cluster,
   followRounds,
+  groupHosts,
   isAdmin,
   master,
   members,
@@ -45,7 +45,7 @@ export function Ring() {
       play(layer.current, round);
     });
   }, []);
-  const nodes = carriers.value;
+  const nodes = groupHosts.value;
   return (
     <figure class="panel ring" aria-label={describe(nodes)}>
       <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="none">
@@ -138,7 +138,7 @@ function labelOf(id: string): string {
 }
 
 function placeOf(id: string): Point {
-  const nodes = carriers.value;
+  const nodes = groupHosts.value;
   const place = nodes.findIndex((node) => node.id === id);
   const angle = (2 * Math.PI * place) / Math.max(1, nodes.length) - Math.PI / 2;
   // A triangle reaches further above its centre than below it.

@@ -25,19 +25,17 @@ const nodeRoutes: FastifyPluginAsync = async (app) => {
     answers: { 200: ['Every node that is a member of a group', 'Cluster'] },
     handler: async ({ role, ownGroup }) => {
       const nodes = await app.node.cluster.nodes();
-      const { carriers } = app.node;
+      const { hosts } = app.node;
       const isShown = (group: string) => ownGroup === null || group === ownGroup;
       const reported = new Set(nodes.flatMap(({ groups }) => groups.map(({ group }) => group)));
-      const silent = carriers.names.filter(
-        (name) => isShown(name) && !reported.has(name) && carriers.isElsewhere(name),
-      );
+      const silent = hosts.names.filter((name) => isShown(name) && !reported.has(name) && hosts.isElsewhere(name));
       return {
         role,
         nodes: nodes.map((node) => ({
           ...withPoolAddress(app, node),
           groups: node.groups.filter(({ group }) => isShown(group)).map((report) => withPoolAddresses(app, report)),
         })),
-        unreachableGroups: silent.map((name) => carriers.outline(name)),
+        unreachableGroups: silent.map((name) => hosts.outline(name)),
       };
     },
   });

@@ -43,7 +43,7 @@ interface Wanted extends StoreSettings {
 interface Plan {
   readonly groups: readonly Gathered[];
   /** Follows the writes of `main`. */
-  readonly places: readonly StoreWrite[];
+  readonly placements: readonly StoreWrite[];
   /** The names of groups that the cluster has, and the stores don't. */
   readonly missing: readonly string[];
 }
@@ -180,7 +180,7 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
     const commit = done.groups.map(
       ({ recovery: { group, writes } }): GroupWrites => ({
         group,
-        writes: group === MAIN ? [...writes, ...done.places] : writes,
+        writes: group === MAIN ? [...writes, ...done.placements] : writes,
       }),
     );
     const gid = done.groups.find(({ recovery }) => recovery.group === MAIN)?.recovery.after.gid ?? null;
@@ -205,12 +205,12 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
   const main = groups.find(({ recovery }) => recovery.group === MAIN);
   const listed = main === undefined ? [] : await listedGroups(main.source.store, main.recovery);
   const kept = new Set(groups.map(({ recovery }) => recovery.group));
-  const places = founderHas(
+  const placements = founderHas(
     listed.filter(({ id }) => kept.has(id)),
     self,
     main?.recovery.writes ?? [],
   );
-  return { groups, places, missing: listed.filter(({ id }) => !kept.has(id)).map(({ name }) => name) };
+  return { groups, placements, missing: listed.filter(({ id }) => !kept.has(id)).map(({ name }) => name) };
 }
 
 async function planInPlace(

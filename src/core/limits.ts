@@ -4,7 +4,7 @@
 export const INSTANCE_JUMP_MAX = 2 ** 32;
 export const ROUND_JUMP_MAX = 2 ** 32;
 
-/** The most that one `teach` carries. A single larger value still goes, alone. */
+/** Size limit of one `teach` message. A larger value is sent in a message of its own. */
 export const TEACH_ENTRIES_MAX = 1000;
 export const TEACH_BYTES_MAX = 1024 * 1024;
 

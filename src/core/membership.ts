@@ -2,7 +2,7 @@
 // membership-change.ts says which changes are legal. A change takes effect at the instance after the one that holds it.
 import type { InstanceId, NodeId, StoreId } from './ids.js';
 
-/** A standby becomes a voter when there is a place for it. An observer never does. */
+/** A standby becomes a voter when a slot is free. An observer never does. */
 export type Role = 'voter' | 'learner' | 'standby' | 'observer';
 
 /** The number of voters in a new cluster with fewer founders. */

@@ -33,7 +33,7 @@ export const FORWARD_AVOID_MS = 1000;
 export const FOUNDERS_MS_MAX = 2000;
 /** A standby takes the place of a voter that has been away for this long. */
 export const GONE_MS = 30_000;
-/** A standby that is away for this many times longer is removed, and any server loses its places in groups. */
+/** A standby that is away for this many times longer is removed, and any server loses its groups. */
 export const FORGOTTEN_AFTER = 20;
 /** A new server keeps its copies of other servers' groups until no server has come or gone for this many times longer still. */
 export const STANDS_BY_FOR = 6;

@@ -1,6 +1,6 @@
 // Requests that other nodes have passed on to this one: see plugins/elsewhere.ts.
 import type { FastifyRequest } from 'fastify';
-import { notSelf } from '../engine/fleet/carriers.js';
+import { notSelf } from '../engine/fleet/group-hosts.js';
 import type { MasterView } from '../engine/views.js';
 import type { TokenRole } from './access.js';
 

@@ -12,7 +12,7 @@ export interface LogEntry {
   readonly version?: number;
 }
 
-/** Members that every line has, or that are printed in another place. */
+/** Members that every line has, or that are printed elsewhere. */
 const SKIPPED = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'note', 'detail', 'reason', 'err']);
 
 /** Returns what happened, its facts as `name=value`, and the reason. */

@@ -1,4 +1,4 @@
-// Carries the IP packets between the machines of machines.ts, and delays or drops them. It does the work of netem, which many
+// Forwards the IP packets between the machines of machines.ts, and delays or drops them. It does the work of netem, which many
 // kernels lack, and has its own process so that the network keeps running while the checkers are busy.
 import { read, writeSync } from 'node:fs';
 import { promisify } from 'node:util';
@@ -32,13 +32,13 @@ let links: Links = [];
 
 process.on('message', (message: Links | 'count') => {
   if (message === 'count') return void process.send?.(packets);
-  if (links.length === 0) for (const from of message.keys()) void carryFrom(from);
+  if (links.length === 0) for (const from of message.keys()) void forwardFrom(from);
   links = message;
 });
 // A normal exit would wait for the threads that are blocked in `read`.
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
 
-async function carryFrom(from: number): Promise<never> {
+async function forwardFrom(from: number): Promise<never> {
   const buffer = Buffer.alloc(65_536);
   const readPacket = promisify(read);
   for (;;) {

@@ -87,7 +87,7 @@ test('a group gets a number of servers, their names, or all, and they can be cha
   await eventually('it is on all', async () => idsIn(await ask(200, 'GET /groups/some')) === 'a,b,c,d,e');
 });
 
-test('keys, locks, jobs and watches work through a server that does not carry the group, and it stays that way', async () => {
+test('keys, locks, jobs and watches work through a server that does not host the group, and it stays that way', async () => {
   const acme = await add('acme');
   const large = 'x'.repeat(900_000);
   await acme.kv.put('large', large);
@@ -162,7 +162,7 @@ test('the body of a request cannot pass for another request', async () => {
   await ask(404, 'GET /groups/acme/kv/hidden');
 });
 
-test('the carrier gets the route that was checked, however the address is written', async () => {
+test('the host gets the route that was checked, however the address is written', async () => {
   const path = '/v1/%67roups/acme/kv/key#/v1/groups/some?confirm=some';
   for (const token of [APP, OPS]) {
     const headers = { authorization: `Bearer ${token}` };
@@ -234,7 +234,7 @@ test('the values of the log survive when a group leaves its servers and returns'
   assert.match(JSON.stringify(await ask(200, `GET /groups/audit/instances/${instanceId}`)), /"order":19/);
 });
 
-test('a write whose carrier dies has an unknown outcome, and a group without servers can still be seen and removed', async () => {
+test('a write whose host dies has an unknown outcome, and a group without servers can still be seen and removed', async () => {
   await add('lost', ['d', 'e']);
   const [d, e] = [cluster.node('d'), cluster.node('e')];
   await ask(201, 'POST /groups/lost/proposals', {});

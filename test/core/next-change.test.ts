@@ -46,7 +46,7 @@ test('a standby takes the place of a voter that has gone, in two steps', () => {
   ]);
 });
 
-test('a voter that is told to stop hands its place to a standby, and is removed when the others know that', () => {
+test('a voter that is told to stop hands its slot to a standby, and is removed when the others know that', () => {
   assert.deepEqual(changes('a voter, b voter, c voter stopping, d standby'), [
     'a voter, b voter, c voter, d voter',
     'a voter, b voter, c standby, d voter',
@@ -69,7 +69,7 @@ test('nothing changes for a short absence, without a standby that can vote, or w
   assert.deepEqual(changes('a voter, b voter gone, c voter gone, d standby'), []);
 });
 
-test('three new servers take the places of three that stop together', () => {
+test('three new servers take the slots of three that stop together', () => {
   const after = changes('a voter stopping, b voter stopping, c voter stopping, d standby, e standby, f standby');
   assert.equal(after.at(-1), 'd voter, e voter, f voter');
   assert.equal(after.length, 9);
@@ -84,7 +84,7 @@ test('one server becomes three when both others have caught up, and never two', 
   ]);
 });
 
-test('a standby fills the place of a removed voter, and new places', () => {
+test('a standby fills the slot of a removed voter, and new slots', () => {
   assert.deepEqual(changes('a voter, b voter, d standby'), ['a voter, b voter, d voter']);
   assert.deepEqual(changes('a voter, b voter, c voter, d standby', 5), []);
   assert.equal(changes('a voter, b voter, c voter, d standby, e standby', 5).length, 2);

@@ -50,13 +50,13 @@ export class Script {
   }
 
   propose(id: NodeId, value: string): void {
-    this.#carryOut(id, this.#node(id).harness.propose(value));
+    this.#execute(id, this.#node(id).harness.propose(value));
   }
 
   /** Tells both nodes that they have a new connection. */
   connect(one: NodeId, other: NodeId): void {
-    this.#carryOut(one, this.#node(one).harness.step({ type: 'connected', peer: other }));
-    this.#carryOut(other, this.#node(other).harness.step({ type: 'connected', peer: one }));
+    this.#execute(one, this.#node(one).harness.step({ type: 'connected', peer: other }));
+    this.#execute(other, this.#node(other).harness.step({ type: 'connected', peer: one }));
   }
 
   /** Delivers the newest message of this type that waits for each receiver. Throws if there is none. */
@@ -100,16 +100,16 @@ export class Script {
       if (this.#now >= end) return;
       this.#now += STEP_MS;
       for (const { harness } of this.#nodes.values()) harness.now = this.#now;
-      for (const id of nodes) this.#carryOut(id, this.#node(id).harness.step({ type: 'tick' }));
+      for (const id of nodes) this.#execute(id, this.#node(id).harness.step({ type: 'tick' }));
     }
   }
 
   #arrive(sent: Sent): void {
     this.#waiting = this.#waiting.filter((each) => each !== sent);
-    this.#carryOut(sent.to, this.#node(sent.to).harness.deliver(sent.from, sent.message));
+    this.#execute(sent.to, this.#node(sent.to).harness.deliver(sent.from, sent.message));
   }
 
-  #carryOut(from: NodeId, { writes, chosen, serve, now, after }: Effects): void {
+  #execute(from: NodeId, { writes, chosen, serve, now, after }: Effects): void {
     const { harness, log, disk } = this.#node(from);
     for (const write of writes) if (write.type === 'record') disk[write.instance] = write.value.id;
     log.push(...chosen);
@@ -117,7 +117,7 @@ export class Script {
       this.#waiting.push({ from, to, message: { type: 'teach', open: log.length, entries: log.slice(first) } });
     }
     for (const { to, message } of [...now, ...after]) {
-      if (to === from) this.#carryOut(from, harness.deliver(from, message));
+      if (to === from) this.#execute(from, harness.deliver(from, message));
       else this.#waiting.push({ from, to, message });
     }
   }

@@ -51,7 +51,7 @@ test('commands that arrive together at all nodes each see the state after the on
     return answer.status === 'fulfilled' ? answer.value : assert.fail(String(answer.reason));
   });
   const results = answers.map((answer) => (answer as { readonly result: number }).result);
-  const expected = Array.from({ length: 30 }, (_, place) => place + 1);
+  const expected = Array.from({ length: 30 }, (_, index) => index + 1);
   assert.deepEqual(
     results.sort((one, other) => one - other),
     expected,
@@ -85,7 +85,7 @@ test('while nodes crash and messages are lost, every command still sees the stat
         }
       }
     };
-    const counted = Promise.all(Array.from({ length: 40 }, (_, place) => count(`${place}`)));
+    const counted = Promise.all(Array.from({ length: 40 }, (_, index) => count(`${index}`)));
     for (let crashes = 0; crashes < 4; crashes++) {
       await cluster.run(random.between(50, 400));
       const id = cluster.ids[random.below(3)] ?? 'a';
@@ -98,7 +98,7 @@ test('while nodes crash and messages are lost, every command still sees the stat
     for (const { applied } of machines)
       assert.deepEqual(
         applied,
-        applied.map((_, place) => `${place + 1}`),
+        applied.map((_, index) => `${index + 1}`),
       );
   }
 });
@@ -140,11 +140,11 @@ test('a wrong return value refuses the command, and the caller learns what is wr
     ['apply', () => ({ rejected: 'none is left', code: 'sold-out' }), 'sold-out is not a code'],
   ];
   const apply = () => ({ result: null });
-  const machines = wrong.map(([method, returns], place) => ({ name: `m${place}`, apply, [method]: returns }));
+  const machines = wrong.map(([method, returns], index) => ({ name: `m${index}`, apply, [method]: returns }));
   const cluster = await Cluster.start({ nodes: ['a'], machines: () => machines as unknown as StateMachine[] });
   const group = cluster.group('a');
-  for (const [place, [, , message]] of wrong.entries()) {
-    const refused = cluster.result(group.proposals.submit({ machine: `m${place}`, encoding: 'utf8', bytes }));
+  for (const [index, [, , message]] of wrong.entries()) {
+    const refused = cluster.result(group.proposals.submit({ machine: `m${index}`, encoding: 'utf8', bytes }));
     await assert.rejects(refused, (error: PaxmeshError) => {
       assert.equal(error.code, message.includes('100 ms') ? 'too-much-work' : 'machine-failed');
       assert.ok(error.message.includes(message), error.message);

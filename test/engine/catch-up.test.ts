@@ -49,7 +49,7 @@ function repeated({ sent }: Cluster, type: SentMessage['message']['type']): read
     return entries.filter(({ value }) => value.bytes.length > 1000).map(({ instance }) => instance);
   });
   assert.ok(all.length > 1);
-  return all.filter((each, place) => all.indexOf(each) < place);
+  return all.filter((each, index) => all.indexOf(each) < index);
 }
 
 test('a server that lacks more than 64 MB gets a checkpoint first, and then the values', async () => {

@@ -32,8 +32,8 @@ test('the last of several writes in a row reaches a follower without another wri
 
 test('writes in a row take one frame each way', async (t) => {
   const cluster = await Cluster.start({ delayMs: () => 0.1 });
-  const carry = t.mock.method(cluster, 'carry');
+  const transmit = t.mock.method(cluster, 'transmit');
   await delayAfter(cluster, 100);
-  const frames = carry.mock.callCount();
+  const frames = transmit.mock.callCount();
   assert.ok(frames < 100 * 4 + 20, `${frames} frames between the master and two voters`);
 });

@@ -72,8 +72,8 @@ test('the group’s time never advances more than true time, whichever nodes pro
           nodes.now += waitMs;
           nodes.propose(proposer, present, commitMs);
         }
-        for (const [place, later] of nodes.log.entries()) {
-          for (const earlier of nodes.log.slice(0, place)) {
+        for (const [index, later] of nodes.log.entries()) {
+          for (const earlier of nodes.log.slice(0, index)) {
             const passedMs = later.timeMs - earlier.timeMs;
             // Whole milliseconds, rounded up.
             assert.ok(passedMs >= 0 && passedMs < later.at - earlier.at + 1 + 1e-6, `${passedMs} ms`);

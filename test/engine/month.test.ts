@@ -60,15 +60,15 @@ test('a cluster whose machines are all renewed every day writes for a month, and
     }
   };
   for (let day = 1; day <= DAYS; day++) {
-    for (const [place, old] of machines.entries()) {
-      const next = `${'abc'[place]}-${day}`;
+    for (const [index, old] of machines.entries()) {
+      const next = `${'abc'[index]}-${day}`;
       await cluster.join(next, true);
       await untilRoles(next, 'standby', [next]);
       if (random.next() < 0.5) {
         const node = cluster.node(old);
         assert.ok(await cluster.result(node.leave(3000).then(() => node.drain(3000))));
       }
-      machines[place] = next;
+      machines[index] = next;
       cluster.kill(old);
       await untilRoles(next, 'voter', machines);
       await cluster.run(REST_MS);

@@ -135,7 +135,7 @@ test('a machine without commit can store each command together with its instance
 test('a checkpoint has the database only when another node needs it', async () => {
   const world = await World.start();
   const { cluster } = world;
-  const texts = Array.from({ length: 1.5 * KEEP }, (_, place) => `${place}`);
+  const texts = Array.from({ length: 1.5 * KEEP }, (_, index) => `${index}`);
   await cluster.result(cluster.group('a').checkpoints.setRetention({ keepInstances: KEEP, keepDays: 0 }));
   cluster.kill('c');
   await world.say(...texts);

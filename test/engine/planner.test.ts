@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Member } from '../../src/core/membership.js';
 import { Planner, type Presence, withVoters } from '../../src/engine/fleet/planner.js';
-import { idsOf, type Place, type PlacedGroup } from '../../src/state/system/groups.js';
+import { type Assignment, idsOf, type PlacedGroup } from '../../src/state/system/groups.js';
 
 /** Groups with three voters, which are moved as soon as the planner says so. */
 class Plan {
@@ -33,7 +33,7 @@ class Plan {
     return new Planner(this.groups, { main, presenceOf, isLive, isGone, lackOf: () => null });
   }
 
-  #move(group: PlacedGroup, places: readonly Place[]): void {
+  #move(group: PlacedGroup, places: readonly Assignment[]): void {
     this.groups = this.groups.map((each) => (each === group ? { ...group, places } : each));
   }
 
@@ -69,12 +69,12 @@ class Plan {
   }
 }
 
-test('thirty servers carry their groups in ten trios', () => {
+test('thirty servers host their groups in ten trios', () => {
   const plan = new Plan(30, 1000);
   assert.deepEqual([plan.pairs, plan.peak, plan.settle()], [30, 1, 0]);
 });
 
-test('any number of servers carries about the same number of groups, in few trios', () => {
+test('any number of servers hosts about the same number of groups, in few trios', () => {
   for (let servers = 4; servers <= 32; servers++) {
     const plan = new Plan(servers, 200);
     plan.settle();
@@ -91,7 +91,7 @@ test('few trios remain when a server is lost, and when servers are added', () =>
   assert.ok(plan.peak < 1.4 && plan.pairs < 60, `${plan.peak}, ${plan.pairs} pairs`);
 });
 
-test('a new server among many copies twice as many groups as the others carry, from the oldest servers', () => {
+test('a new server among many copies twice as many groups as the others host, from the oldest servers', () => {
   const plan = new Plan(30, 300);
   plan.grow(1);
   // It is not connected to these yet.

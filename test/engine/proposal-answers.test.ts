@@ -54,10 +54,10 @@ describe('the answer to a proposal', () => {
 
 describe('the state of an idempotency key', () => {
   it('includes why a command was rejected', () => {
-    const place = { instance: 4, index: 1, digest: 0 };
+    const position = { instance: 4, index: 1, digest: 0 };
     const state = { state: 'applied', instanceId: 4, index: 1 };
-    assert.deepEqual(proposalStateOf({ ...place, outcome: { applied: true, result: 7 } }), { ...state, result: 7 });
+    assert.deepEqual(proposalStateOf({ ...position, outcome: { applied: true, result: 7 } }), { ...state, result: 7 });
     const refused = { ...state, result: null, code: 'command-rejected', reason: 'no' };
-    assert.deepEqual(proposalStateOf({ ...place, outcome: rejected }), refused);
+    assert.deepEqual(proposalStateOf({ ...position, outcome: rejected }), refused);
   });
 });

@@ -10,14 +10,14 @@ test('calls that arrive together each get their own answer, on any node', async 
   const cluster = await Cluster.start();
   for (const id of cluster.ids) {
     const { proposals } = cluster.group(id);
-    const calls = Array.from({ length: 250 }, (_, place) =>
-      proposals.submit(place % 7 === 3 ? { ...VALUE, ifMaster: 1e6 } : VALUE).then(
+    const calls = Array.from({ length: 250 }, (_, position) =>
+      proposals.submit(position % 7 === 3 ? { ...VALUE, ifMaster: 1e6 } : VALUE).then(
         ({ index }) => index,
         (error: PaxmeshError) => error.code,
       ),
     );
     assert.equal(cluster.group(id).status().load.waiting, 250);
-    const expected = calls.map((_, place) => (place % 7 === 3 ? 'precondition-failed' : place));
+    const expected = calls.map((_, position) => (position % 7 === 3 ? 'precondition-failed' : position));
     assert.deepEqual(await cluster.results(calls), expected);
     assert.deepEqual(cluster.group(id).status().load, { queued: 0, queuedBytes: 0, waiting: 0, inFlight: false });
   }

@@ -1,4 +1,4 @@
-// Nodes that join stand by, and take the places of voters that stop, die or lose their disks.
+// Nodes that join stand by, and take the slots of voters that stop, die or lose their disks.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
@@ -62,7 +62,7 @@ test('three servers are renewed one by one, without a command', async () => {
   await write(cluster, 'f');
 });
 
-test('three servers that are told to stop hand their places to three that stand by', async () => {
+test('three servers that are told to stop hand their slots to three that stand by', async () => {
   const cluster = await start('a', 'b', 'c');
   for (const id of ['d', 'e', 'f']) await cluster.join(id, true);
   await cluster.until('all stand by', () => rolesAt(cluster, 'a').split('standby').length === 4);
@@ -175,7 +175,7 @@ test('new servers with the names of the first ones join the cluster that lives o
   );
 });
 
-test('a node that has handed over its place stands by after its restart, whatever its settings say', async () => {
+test('a node that has handed over its slot stands by after its restart, whatever its settings say', async () => {
   const cluster = await start('a', 'b', 'c');
   await cluster.join('d', true);
   await untilRoles(cluster, 'b', 'a voter, b voter, c voter, d standby');
@@ -226,7 +226,7 @@ test('a voter that has lost its disk votes again when the others have agreed', a
   await write(cluster, 'c');
 });
 
-test('with another number of voters, standbys take the new places, and the last voters stand by again', async () => {
+test('with another number of voters, standbys take the new slots, and the last voters stand by again', async () => {
   const cluster = await start('a', 'b', 'c');
   for (const id of ['d', 'e']) await cluster.join(id, true);
   await untilRoles(cluster, 'a', 'a voter, b voter, c voter, d standby, e standby');

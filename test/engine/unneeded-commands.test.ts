@@ -1,4 +1,4 @@
-// A command that changes nothing is answered like a linearizable read, if its caller does without its place in the log.
+// A command that changes nothing is answered like a linearizable read, if its caller does without its position in the log.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';

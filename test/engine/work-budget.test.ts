@@ -17,10 +17,10 @@ test('a call does not wait behind thousands of another client, on any node', asy
     assert.ok(answers.every((answer) => !(answer instanceof Error)));
     const before = answers.filter(({ instanceId }) => instanceId <= one.instanceId).length;
     assert.ok(before <= 500, `${before} of 4000 commands went before the call to ${id}`);
-    const places = answers.map(({ instanceId, index }) => instanceId * 10_000 + index);
+    const positions = answers.map(({ instanceId, index }) => instanceId * 10_000 + index);
     assert.deepEqual(
-      places,
-      [...places].sort((a, b) => a - b),
+      positions,
+      [...positions].sort((a, b) => a - b),
       'the commands of one client stay in order',
     );
   }

@@ -66,7 +66,7 @@ class Explorer {
 
   run(): Exploration {
     const first = Array(this.#messages).fill(0);
-    for (const place of this.#ids.keys()) first[place] = this.#steps.first(place).index;
+    for (const nodeIndex of this.#ids.keys()) first[nodeIndex] = this.#steps.first(nodeIndex).index;
     const start = String.fromCharCode(...first);
     this.#parents.set(start, null);
     for (let states = [start]; states.length > 0; ) {
@@ -83,55 +83,55 @@ class Explorer {
 
   /** Adds the states to `next` that follow and are new. Returns the history of a violation, or null. */
   #follow(state: State, next: State[]): readonly string[] | null {
-    for (const [place, event] of this.#events(state)) {
+    for (const [nodeIndex, event] of this.#events(state)) {
       try {
-        const after = this.#after(state, place, event);
+        const after = this.#after(state, nodeIndex, event);
         if (after === null || this.#parents.has(after)) continue;
         this.#parents.set(after, state);
         next.push(after);
       } catch (error) {
         if (!(error instanceof Violation || error instanceof InvariantBroken)) throw error;
-        return [...this.#historyOf(state), this.#steps.describe(place, event), error.message];
+        return [...this.#historyOf(state), this.#steps.describe(nodeIndex, event), error.message];
       }
     }
     return null;
   }
 
-  /** Returns everything that can happen next, each with the place of the node that it happens to. */
-  #events(state: State): readonly (readonly [place: number, event: Event])[] {
+  /** Returns everything that can happen next, each with the index of the node that it happens to. */
+  #events(state: State): readonly (readonly [nodeIndex: number, event: Event])[] {
     const { values, failures } = this.#setting;
     const events: [number, Event][] = [];
     for (let at = this.#messages; at < state.length; at++) {
       const message = state.charCodeAt(at);
-      const { place } = this.#steps.message(message);
-      if (this.#steps.isMoreThanHint(message, this.#nodeAt(state, place))) events.push([place, message]);
+      const { nodeIndex } = this.#steps.message(message);
+      if (this.#steps.isMoreThanHint(message, this.#nodeAt(state, nodeIndex))) events.push([nodeIndex, message]);
     }
-    for (const [place, id] of this.#ids.entries()) {
-      const { node } = this.#nodeAt(state, place);
+    for (const [nodeIndex, id] of this.#ids.entries()) {
+      const { node } = this.#nodeAt(state, nodeIndex);
       for (const [index, name] of this.#values.entries()) {
         const isProposed = (state.charCodeAt(this.#proposed) & (1 << index)) !== 0;
-        if (values[name] === id && !isProposed && node.replica.canPropose) events.push([place, PROPOSE - index]);
+        if (values[name] === id && !isProposed && node.replica.canPropose) events.push([nodeIndex, PROPOSE - index]);
       }
-      events.push([place, WAIT]);
-      if (node.hasFailedDisk) events.push([place, RESTART]);
-      else if (state.charCodeAt(this.#failures) < failures) events.push([place, FAIL]);
+      events.push([nodeIndex, WAIT]);
+      if (node.hasFailedDisk) events.push([nodeIndex, RESTART]);
+      else if (state.charCodeAt(this.#failures) < failures) events.push([nodeIndex, FAIL]);
     }
     return events;
   }
 
   /** Returns the state after the event, or null if it is beyond the limits. Throws when a rule is broken. */
-  #after(state: State, place: number, event: Event): State | null {
-    const outcome = this.#steps.outcome(place, this.#nodeAt(state, place), event);
+  #after(state: State, nodeIndex: number, event: Event): State | null {
+    const outcome = this.#steps.outcome(nodeIndex, this.#nodeAt(state, nodeIndex), event);
     const codes: number[] = [];
     for (let at = 0; at < this.#messages; at++) codes.push(state.charCodeAt(at));
-    codes[place] = outcome.to.index;
+    codes[nodeIndex] = outcome.to.index;
     if (event <= PROPOSE) codes[this.#proposed] = (codes[this.#proposed] as number) | (1 << (PROPOSE - event));
     if (event === FAIL) codes[this.#failures] = (codes[this.#failures] as number) + 1;
     codes[this.#preempted] = (codes[this.#preempted] as number) | outcome.preempted;
     this.#checkChosen(codes, outcome);
     const { promised, open } = outcome.to.node.replica;
     if (promised.round > this.#setting.rounds || open > this.#setting.instances) return null;
-    this.#addMessages(codes, state, place, event, outcome);
+    this.#addMessages(codes, state, nodeIndex, event, outcome);
     return String.fromCharCode(...codes);
   }
 
@@ -156,32 +156,32 @@ class Explorer {
   }
 
   /** Adds the messages that are still on their way, in ascending order. */
-  #addMessages(codes: number[], state: State, place: number, event: Event, { to, sent }: Outcome): void {
+  #addMessages(codes: number[], state: State, nodeIndex: number, event: Event, { to, sent }: Outcome): void {
     const messages: number[] = [];
     for (let at = this.#messages; at < state.length; at++) {
       const message = state.charCodeAt(at);
-      const { place: receiver, from } = this.#steps.message(message);
+      const { nodeIndex: receiver, from } = this.#steps.message(message);
       // What a node sends to itself is lost when it restarts.
-      if (event === RESTART && receiver === place && from === to.node.id) continue;
-      if (receiver !== place || this.#steps.matters(message, to)) messages.push(message);
+      if (event === RESTART && receiver === nodeIndex && from === to.node.id) continue;
+      if (receiver !== nodeIndex || this.#steps.matters(message, to)) messages.push(message);
     }
     for (const message of sent) {
-      const { place: receiver } = this.#steps.message(message);
-      const node = receiver === place ? to : this.#nodeAt(state, receiver);
+      const { nodeIndex: receiver } = this.#steps.message(message);
+      const node = receiver === nodeIndex ? to : this.#nodeAt(state, receiver);
       if (!messages.includes(message) && this.#steps.matters(message, node)) messages.push(message);
     }
     codes.push(...messages.sort((a, b) => a - b));
   }
 
-  #nodeAt(state: State, place: number): Outcome['to'] {
-    return this.#steps.node(place, state.charCodeAt(place));
+  #nodeAt(state: State, nodeIndex: number): Outcome['to'] {
+    return this.#steps.node(nodeIndex, state.charCodeAt(nodeIndex));
   }
 
   #historyOf(state: State): readonly string[] {
     const before = this.#parents.get(state) ?? null;
     if (before === null) return [];
-    const [place, event] = this.#events(before).find((each) => this.#after(before, ...each) === state) ?? [0, WAIT];
-    return [...this.#historyOf(before), this.#steps.describe(place, event)];
+    const [nodeIndex, event] = this.#events(before).find((each) => this.#after(before, ...each) === state) ?? [0, WAIT];
+    return [...this.#historyOf(before), this.#steps.describe(nodeIndex, event)];
   }
 }
 

@@ -1,9 +1,9 @@
 // npm run explore
 import { parseOptions, print } from '../../scripts/program.js';
 import { type Exploration, explore } from './explorer.js';
-import { explorePlaces } from './places.js';
 import { exploreWith } from './planted.js';
-import { MISTAKES, PLACES, SETTINGS } from './settings.js';
+import { MISTAKES, SETTINGS, SLOTS } from './settings.js';
+import { exploreSlots } from './slots.js';
 
 const USAGE = `usage: npm run explore -- [--only TEXT] [--mistakes]
 
@@ -24,17 +24,17 @@ let asExpected = true;
 if (mistakes) {
   for (const [mistake, setting] of Object.entries(MISTAKES)) {
     if (!mistake.includes(only)) continue;
-    const { history } = await exploreWith(mistake, { ...SETTINGS, ...PLACES }[setting]);
+    const { history } = await exploreWith(mistake, { ...SETTINGS, ...SLOTS }[setting]);
     asExpected &&= history !== null;
     print(`\n${mistake}: ${history === null ? 'NOT FOUND' : ''}`);
     printHistory(history);
   }
 } else {
   print('    states  seconds  setting');
-  for (const [name, setting] of Object.entries({ ...SETTINGS, ...PLACES })) {
+  for (const [name, setting] of Object.entries({ ...SETTINGS, ...SLOTS })) {
     if (!name.includes(only)) continue;
     const started = performance.now();
-    const { states, history } = 'values' in setting ? explore(setting) : explorePlaces(setting);
+    const { states, history } = 'values' in setting ? explore(setting) : exploreSlots(setting);
     const seconds = Math.round((performance.now() - started) / 1000);
     asExpected &&= history === null;
     print(`${String(states).padStart(10)}  ${String(seconds).padStart(7)}  ${name}`);

@@ -1,7 +1,7 @@
 // The clusters that `npm run explore` explores, and the mistakes that it has to find in them.
 import { member, votersNamed } from '../core/samples.js';
 import type { Setting } from './explorer.js';
-import type { PlacesSetting } from './places.js';
+import type { SlotsSetting } from './slots.js';
 
 const THREE = votersNamed('a', 'b', 'c');
 
@@ -26,7 +26,7 @@ const standby = (id: string) => ({ ...member(id, 'standby'), store: null });
 const WITH_STANDBY = { ...THREE, members: [...THREE.members, standby('d')] };
 
 /** How members come and go. */
-export const PLACES = {
+export const SLOTS = {
   'voters stop, crash, and are replaced': {
     members: WITH_STANDBY,
     newcomers: [],
@@ -75,12 +75,12 @@ export const PLACES = {
     departures: 1,
     instances: 3,
   },
-} satisfies Readonly<Record<string, PlacesSetting>>;
+} satisfies Readonly<Record<string, SlotsSetting>>;
 
 /** Mistakes of the simulator's list, each with the setting that shows it. */
-export const MISTAKES: Readonly<Record<string, keyof typeof SETTINGS | keyof typeof PLACES>> = {
+export const MISTAKES: Readonly<Record<string, keyof typeof SETTINGS | keyof typeof SLOTS>> = {
   'a node stops although a standby could take its place': 'the only voter stops, and one of two that stand by',
-  'a node stops while another one hands over its place': 'two of three voters stop, and one stands by',
+  'a node stops while another one hands over its slot': 'two of three voters stop, and one stands by',
   'a change of the members is done when it is chosen': 'voters stop, crash, and are replaced',
   'a promise does not report the vote': 'two rivals',
   'accept ignores the promise': 'two rivals',

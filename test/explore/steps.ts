@@ -33,8 +33,8 @@ export interface Outcome {
 
 export interface Sent extends Envelope {
   readonly from: NodeId;
-  /** The place of the receiver among the nodes. */
-  readonly place: number;
+  /** The index of the receiver among the nodes. */
+  readonly nodeIndex: number;
 }
 
 /** A rule of the protocol is broken. */
@@ -44,7 +44,7 @@ export class Steps {
   readonly #ids: readonly NodeId[];
   readonly #values: readonly string[];
   readonly #cluster: Cluster;
-  /** By place, then by index. */
+  /** By node index, then by `KnownNode.index`. */
   readonly #nodes: KnownNode[][];
   readonly #bySignature = new Map<string, KnownNode>();
   readonly #messages: Sent[] = [];
@@ -58,23 +58,23 @@ export class Steps {
   }
 
   /** Returns the node with an empty disk. */
-  first(place: number): KnownNode {
-    const id = this.#ids[place] as NodeId;
-    return this.#known(place, started(id, { promised: NO_BALLOT, records: [] }, this.#cluster));
+  first(nodeIndex: number): KnownNode {
+    const id = this.#ids[nodeIndex] as NodeId;
+    return this.#known(nodeIndex, started(id, { promised: NO_BALLOT, records: [] }, this.#cluster));
   }
 
-  node(place: number, index: number): KnownNode {
-    return this.#nodes[place]?.[index] as KnownNode;
+  node(nodeIndex: number, index: number): KnownNode {
+    return this.#nodes[nodeIndex]?.[index] as KnownNode;
   }
 
   message(number: number): Sent {
     return this.#messages[number] as Sent;
   }
 
-  outcome(place: number, known: KnownNode, event: Event): Outcome {
+  outcome(nodeIndex: number, known: KnownNode, event: Event): Outcome {
     let outcome = known.outcomes.get(event);
     if (outcome === undefined) {
-      outcome = this.#computed(place, known.node, event);
+      outcome = this.#computed(nodeIndex, known.node, event);
       known.outcomes.set(event, outcome);
     }
     return outcome;
@@ -82,12 +82,12 @@ export class Steps {
 
   /** Whether the message can still change its receiver, now or later. */
   matters(number: number, receiver: KnownNode): boolean {
-    const { message, place } = this.message(number);
+    const { message, nodeIndex } = this.message(number);
     const { open } = receiver.node.replica;
     const instance = instanceOf(message);
     // A node that has not voted yet may do so later, and then `chosen` closes the instance.
     if (instance > open || (instance === open && message.type === 'chosen')) return true;
-    return this.outcome(place, receiver, number).to !== receiver;
+    return this.outcome(nodeIndex, receiver, number).to !== receiver;
   }
 
   /**
@@ -95,28 +95,28 @@ export class Steps {
    * waits, and does nothing that it could not do otherwise.
    */
   isMoreThanHint(number: number, receiver: KnownNode): boolean {
-    const { message, place } = this.message(number);
+    const { message, nodeIndex } = this.message(number);
     if (instanceOf(message) <= receiver.node.replica.open && message.type !== 'chosen') return true;
-    return this.outcome(place, receiver, number).chosen.length > 0;
+    return this.outcome(nodeIndex, receiver, number).chosen.length > 0;
   }
 
   /** Throws unless nodes with the same signature do the same: otherwise states were taken for equal that are not. */
   verify(): void {
-    for (const [place, nodes] of this.#nodes.entries()) {
+    for (const [nodeIndex, nodes] of this.#nodes.entries()) {
       for (const { twin, outcomes } of [...nodes]) {
         for (const [event, { to, sent }] of twin === null ? [] : [...outcomes]) {
-          const other = this.#computed(place, twin as ExploredNode, event);
+          const other = this.#computed(nodeIndex, twin as ExploredNode, event);
           if (other.to === to && String(other.sent) === String(sent)) continue;
           throw new Error(
-            `toJSON of the replica lacks something that decides what follows "${this.describe(place, event)}"`,
+            `toJSON of the replica lacks something that decides what follows "${this.describe(nodeIndex, event)}"`,
           );
         }
       }
     }
   }
 
-  describe(place: number, event: Event): string {
-    const id = this.#ids[place];
+  describe(nodeIndex: number, event: Event): string {
+    const id = this.#ids[nodeIndex];
     if (event === WAIT) return `${id} has waited long enough`;
     if (event === FAIL) return `the disk of ${id} fails`;
     if (event === RESTART) return `${id} restarts`;
@@ -125,23 +125,23 @@ export class Steps {
     return `${from} -> ${to}  ${describeMessage(message)}`;
   }
 
-  #computed(place: number, node: ExploredNode, event: Event): Outcome {
-    if (event === FAIL) return this.#silent(place, withFailedDisk(node));
-    if (event === RESTART) return this.#silent(place, started(node.id, node.disk, this.#cluster));
+  #computed(nodeIndex: number, node: ExploredNode, event: Event): Outcome {
+    if (event === FAIL) return this.#silent(nodeIndex, withFailedDisk(node));
+    if (event === RESTART) return this.#silent(nodeIndex, started(node.id, node.disk, this.#cluster));
     const { after, out } = stepped(node, this.#input(event), this.#cluster);
     if (out.mismatch !== null) throw new Violation(`the logs of ${node.id} and ${out.mismatch.peer} differ`);
     let preempted = 0;
     for (const { type, id } of out.ended) if (type === 'preempted') preempted |= 1 << this.#values.indexOf(id);
     return {
-      to: this.#known(place, after),
+      to: this.#known(nodeIndex, after),
       sent: this.#sentBy(node.id, out),
       chosen: out.chosen.map((entry) => ({ instance: entry.instance, value: this.#values.indexOf(entry.value.id) })),
       preempted,
     };
   }
 
-  #silent(place: number, node: ExploredNode): Outcome {
-    return { to: this.#known(place, node), sent: [], chosen: [], preempted: 0 };
+  #silent(nodeIndex: number, node: ExploredNode): Outcome {
+    return { to: this.#known(nodeIndex, node), sent: [], chosen: [], preempted: 0 };
   }
 
   #input(event: Event): Input {
@@ -167,13 +167,13 @@ export class Steps {
     if (number === undefined) {
       number = this.#messages.length;
       this.#messageNumbers.set(key, number);
-      this.#messages.push({ from, to, message, place: this.#ids.indexOf(to) });
+      this.#messages.push({ from, to, message, nodeIndex: this.#ids.indexOf(to) });
     }
     return number;
   }
 
-  #known(place: number, node: ExploredNode): KnownNode {
-    const nodes = this.#nodes[place] as KnownNode[];
+  #known(nodeIndex: number, node: ExploredNode): KnownNode {
+    const nodes = this.#nodes[nodeIndex] as KnownNode[];
     const key = `${node.id} ${node.signature}`;
     let known = this.#bySignature.get(key);
     if (known === undefined) {

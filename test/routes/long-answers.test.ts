@@ -22,7 +22,7 @@ test('a long answer is sent in pieces, none of which ends within a character', a
   assert.equal(Buffer.concat(pieces).toString(), texts.join(''));
 });
 
-test('a read whose client has left before its turn is not carried out', async (t) => {
+test('a read whose client has left before its turn is not executed', async (t) => {
   const served = await serveNode();
   const { app } = served;
   t.after(() => app.close());

@@ -19,14 +19,14 @@ const PROFILES: readonly Profile[] = [
   'broken-disks',
 ];
 
-for (const [place, profile] of PROFILES.entries()) {
+for (const [index, profile] of PROFILES.entries()) {
   test(`no invariant is violated in profile ${profile}`, async () => {
     // Every fourth seed passes all messages through the codec of the mesh.
     const seed = 4;
     const report = await runSeed({ seed, profile });
     assert.equal(report.failure, null);
     assert.ok(report.chosen > 0, 'nothing was ever chosen');
-    if (place > 0) return;
+    if (index > 0) return;
     const again = await runSeed({ seed, profile, lines: 100 });
     assert.equal(again.sum, report.sum, 'the same seed gives the same run');
     assert.ok(again.lines.length > 0, 'a transcript');

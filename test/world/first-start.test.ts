@@ -13,9 +13,9 @@ const START_MS_MAX = 250;
 /** Long enough for the others to try again only every two seconds. */
 const LATE_MS = 5000;
 
-for (const [place, id] of ['a', 'b', 'c'].entries()) {
+for (const [index, id] of ['a', 'b', 'c'].entries()) {
   test(`a new cluster has a master as soon as ${id} has started as the last founder`, async () => {
-    const simulation = new Simulation(place);
+    const simulation = new Simulation(index);
     await simulation.run(async () => {
       const cluster = await Cluster.make();
       const last = cluster.node(id);

@@ -58,7 +58,7 @@ export class KeptValues {
     operator.onStart = (node) => this.#watchStart(node);
   }
 
-  /** Creates a group on these servers. Without any, it's `main` or another group that all servers carry. */
+  /** Creates a group on these servers. Without any, it's `main` or another group that all servers host. */
   static async create(operator: Operator, rule: string, members?: readonly string[]): Promise<KeptValues> {
     const name = members === undefined && operator.oneIn(2) ? 'main' : 'acme';
     operator.tell(`the values are in the group ${name}, on ${members?.join(' and ') ?? 'all servers'}`);

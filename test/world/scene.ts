@@ -106,7 +106,7 @@ export class Scene {
     return new Promise((resolve) => this.client('reader', async (paxmesh) => resolve(await question(paxmesh))));
   }
 
-  /** Repeats an administrative request until a node has carried it out. A text is lines of JSON. */
+  /** Repeats an administrative request until a node has executed it. A text is lines of JSON. */
   async manage(method: string, path: string, body: unknown = {}): Promise<void> {
     const isText = typeof body === 'string';
     const headers = { 'content-type': isText ? 'application/x-ndjson' : 'application/json' };

@@ -325,7 +325,7 @@ export class SimulatedSocket extends Duplex {
         this.#continueLater(peer);
         break;
       }
-      const bytes = this.#carry(next, peer);
+      const bytes = this.#transmit(next, peer);
       if (!peer.destroyed) {
         peer.#inbox.push(bytes);
         world.note(`received ${bytes?.length ?? 'the end'} from ${this.process.name}`);
@@ -336,7 +336,7 @@ export class SimulatedSocket extends Duplex {
   }
 
   /** Removes and returns as much of the first parcel as the link carries in one piece. */
-  #carry({ arrivesAt, bytes }: Parcel, peer: SimulatedSocket): Buffer | null {
+  #transmit({ arrivesAt, bytes }: Parcel, peer: SimulatedSocket): Buffer | null {
     const bytesPerMs = this.#network.bytesPerSecond(this.process.machine, peer.process.machine) / 1000;
     const piece = bytes?.subarray(0, Math.ceil(bytesPerMs * PIECE_MS)) ?? null;
     const length = piece?.length ?? 0;

@@ -7,7 +7,7 @@ export class DashboardPort {
   /** The ports of all nodes. */
   readonly #nodes: readonly number[];
   readonly #server: Server;
-  /** Place in `#nodes` of the node that gets the next connection. */
+  /** Index in `#nodes` of the node that gets the next connection. */
   #current = 0;
 
   constructor(nodes: readonly number[]) {
@@ -39,8 +39,8 @@ export class DashboardPort {
   async #passOn(browser: Socket): Promise<void> {
     browser.on('error', () => browser.destroy());
     for (let attempts = 0; attempts < this.#nodes.length; attempts++) {
-      const place = this.#current;
-      const node = connect(this.#nodes[place] ?? 0, '127.0.0.1');
+      const index = this.#current;
+      const node = connect(this.#nodes[index] ?? 0, '127.0.0.1');
       const isUp = await once(node, 'connect').then(
         () => true,
         () => false,
@@ -53,18 +53,18 @@ export class DashboardPort {
         node.on('error', () => browser.destroy());
         browser.on('close', () => {
           // A paused process still accepts connections, but never answers.
-          if (browser.bytesRead > 0 && node.bytesRead === 0) this.#leave(place);
+          if (browser.bytesRead > 0 && node.bytesRead === 0) this.#leave(index);
           node.destroy();
         });
         browser.pipe(node).pipe(browser);
         return;
       }
-      this.#leave(place);
+      this.#leave(index);
     }
     browser.destroy();
   }
 
-  #leave(place: number): void {
-    if (place === this.#current) this.#current = (place + 1) % this.#nodes.length;
+  #leave(index: number): void {
+    if (index === this.#current) this.#current = (index + 1) % this.#nodes.length;
   }
 }

@@ -1,4 +1,4 @@
-// Backs up all groups while they keep working. Other nodes send those that this one doesn't carry. Restoring needs no running
+// Backs up all groups while they keep working. Other nodes send those that this one doesn't host. Restoring needs no running
 // node: see offline/restore-backup.ts.
 import { pipeline } from 'node:stream';
 import type { InstanceId, NodeId } from '../../core/ids.js';
@@ -11,7 +11,7 @@ import {
 } from '../../state/snapshot/archive.js';
 import { type GroupList, MAIN } from '../../state/system/groups.js';
 import { InstanceLost, isErrorCode, lossOf, PaxmeshError, StoreUnusable, storeUnavailable } from '../errors.js';
-import type { Carriers } from '../fleet/carriers.js';
+import type { GroupHosts } from '../fleet/group-hosts.js';
 import type { Group } from '../group/group.js';
 import { formatChecksum } from '../group/log/checksum.js';
 import { BYTES_PER_MICRO, type WorkBudget } from '../loop/work-budget.js';
@@ -38,7 +38,7 @@ export interface BackupUses {
   readonly clock: Clock;
   readonly budget: WorkBudget;
   readonly calls: Calls;
-  readonly carriers: Carriers;
+  readonly hosts: GroupHosts;
   /** Returns the group if this node answers for it. */
   group(name: string): Group | undefined;
 }
@@ -86,7 +86,7 @@ export async function backUp(
     const [first] = missing;
     if (first === undefined || (isPartial && !mayPass && first.group !== MAIN)) return archiveOf(captured, uses);
     end();
-    for (const { group } of missing) uses.carriers.forget(group);
+    for (const { group } of missing) uses.hosts.forget(group);
     if (!mayPass) throw refusalOf(first, missing.slice(1));
     await sleep(uses.clock, RETRY_MS);
   }
@@ -106,10 +106,10 @@ async function captureCluster(
 ): Promise<readonly Captured[]> {
   const main = await capture(MAIN, uses).catch(without([MAIN]));
   if (!('added' in main)) return [main];
-  const byCarrier = new Map<NodeId, string[]>();
+  const byHost = new Map<NodeId, string[]>();
   const locate = async (name: string): Promise<Captured[]> => {
-    const node = await uses.carriers.find(name);
-    byCarrier.set(node, [...(byCarrier.get(node) ?? []), name]);
+    const node = await uses.hosts.find(name);
+    byHost.set(node, [...(byHost.get(node) ?? []), name]);
     return [];
   };
   const names = main.added.map(({ name }) => name);
@@ -123,7 +123,7 @@ async function captureCluster(
     await resultIn(tunnel, node, false);
     return received(tunnel);
   };
-  const there = Array.from(byCarrier, ([node, groups]) => fetch(node, groups).catch(without(groups)));
+  const there = Array.from(byHost, ([node, groups]) => fetch(node, groups).catch(without(groups)));
   return [main, ...(await Promise.all([...here, ...there])), ...lost.flat()];
 }
 

@@ -1,4 +1,4 @@
-// Makes the groups on this node match the list in `main`: opens those that it should carry, and ends and deletes the others.
+// Makes the groups on this node match the list in `main`: opens those that it should host, and ends and deletes the others.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
@@ -6,10 +6,10 @@ import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import {
   type AddedGroup,
-  carries,
   type GroupsCommand,
   type GroupsMachine,
   idsOf,
+  isHostOf,
   MAIN,
 } from '../../state/system/groups.js';
 import { MachinesFailed, PaxmeshError } from '../errors.js';
@@ -58,7 +58,7 @@ export class GroupReconciler {
   readonly #leaving = new Map<GroupId, { readonly keepsLog: boolean }>();
   /** Groups of other nodes that need nothing from this one. */
   readonly #elsewhere = new Set<GroupId>();
-  /** The versions of the places that the groups on this node have seen. */
+  /** The placement versions that the groups on this node have seen. */
   readonly #seenVersions = new WeakMap<Group, AddedGroup['version']>();
   /** Groups whose machines the app couldn't create. The node is ready without them, so that one tenant can't stop all others. */
   readonly #withoutMachines = new Map<GroupId, { readonly detail: string; readonly retry: Timer }>();
@@ -114,7 +114,7 @@ export class GroupReconciler {
   /** Called when a group on this node has other members, which might not include this node. */
   membersChanged(id: GroupId): void {
     const added = this.#listed.find(id);
-    if (added !== undefined && !carries(this.#node.self, added)) this.#lookAgain();
+    if (added !== undefined && !isHostOf(this.#node.self, added)) this.#lookAgain();
   }
 
   close(): void {
@@ -180,13 +180,13 @@ export class GroupReconciler {
   #isMissing(group: AddedGroup): boolean {
     const { id } = group;
     if (this.#node.running.byId.has(id) || this.#leaving.has(id) || this.#withoutMachines.has(id)) return false;
-    return !this.#elsewhere.has(id) || carries(this.#node.self, group);
+    return !this.#elsewhere.has(id) || isHostOf(this.#node.self, group);
   }
 
   /** A group that has moved while this node was down is opened, too, until its log says so. */
   async #openIfNeeded(group: AddedGroup): Promise<void> {
     const { self, stored } = this.#node;
-    if (!carries(self, group) && !(await stored.hasMember(group.id, self))) {
+    if (!isHostOf(self, group) && !(await stored.hasMember(group.id, self))) {
       this.#elsewhere.add(group.id);
       return;
     }
@@ -234,7 +234,7 @@ export class GroupReconciler {
         running.end(group);
         continue;
       }
-      if (!carries(self, added)) this.#leave(group, added);
+      if (!isHostOf(self, added)) this.#leave(group, added);
       // Its master has to change the members.
       if ((this.#seenVersions.get(group) ?? added.version) !== added.version) group.reviewTasks();
       this.#seenVersions.set(group, added.version);
@@ -270,7 +270,7 @@ export class GroupReconciler {
       await (keepsLog ? stored.keepCopy(id) : stored.deleteCopy(id));
       this.#leaving.delete(id);
       this.#elsewhere.add(id);
-      // It may have got a place again.
+      // The group may have been assigned to this node again.
       this.#hasChanged = true;
     }
     for (const id of await stored.ids()) {

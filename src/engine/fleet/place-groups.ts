@@ -1,10 +1,10 @@
-// The master of `main` gives away the places of servers that won't come back, and evens out the load. A move copies the state of a
+// The master of `main` reassigns the groups of servers that won't come back, and evens out the load. A move copies the state of a
 // group, so only a few run at a time.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { withoutLeaving } from '../../core/membership.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
-import { idsOf, isPlaced, type Place, type PlacedGroup } from '../../state/system/groups.js';
+import { type Assignment, idsOf, isPlaced, type PlacedGroup } from '../../state/system/groups.js';
 import type { GroupComponents } from '../group/group-components.js';
 import type { Master } from '../group/master.js';
 import type { MasterTask } from '../group/tasks/master-tasks.js';
@@ -62,7 +62,7 @@ export function placeGroups(
   let balanceAt: Millis = 0;
   let looks = 0;
 
-  const place = (group: PlacedGroup, places: readonly Place[], now: Millis): number => {
+  const place = (group: PlacedGroup, places: readonly Assignment[], now: Millis): number => {
     const { id, version: expects } = group;
     const own = looks;
     propose(GROUPS, jsonDraft({ op: 'place', id, expects, places }), () => master.isSelf && own === looks);

@@ -1,14 +1,14 @@
-// Decides which servers carry a group. It only computes, so the master of `main` uses it to move groups, and a server that is told
+// Decides which servers host a group. It only computes, so the master of `main` uses it to move groups, and a server that is told
 // to stop uses it to find out whether it must wait for that. docs/decisions/0070-groups-move-rarely.md has the reasons.
 import type { NodeId } from '../../core/ids.js';
 import { type Member, type Membership, memberOf } from '../../core/membership.js';
 import { requestedRole } from '../../core/membership-change.js';
 import {
   type AddedGroup,
+  type Assignment,
   idsOf,
   isPlaced,
   type MachineVersion,
-  type Place,
   type PlacedGroup,
 } from '../../state/system/groups.js';
 
@@ -29,7 +29,7 @@ export interface Servers {
   lackOf(id: NodeId, machines: readonly MachineVersion[]): MachineVersion | null;
 }
 
-/** Servers that share no group yet only get one together if they carry less than this share of the groups of those that do. */
+/** Servers that share no group yet only get one together if they host less than this share of the groups of those that do. */
 const RELIEF = 0.8;
 
 export class Planner {
@@ -47,13 +47,13 @@ export class Planner {
   }
 
   /** Takes a change into account that the list does not have yet. */
-  moved(before: readonly Place[], places: readonly Place[]): void {
+  moved(before: readonly Assignment[], after: readonly Assignment[]): void {
     this.#count(before, -1);
-    this.#count(places, 1);
+    this.#count(after, 1);
   }
 
-  #count(places: readonly Place[], groups: number): void {
-    const voters = idsOf(places, 'voter');
+  #count(assigned: readonly Assignment[], groups: number): void {
+    const voters = idsOf(assigned, 'voter');
     for (const id of voters) this.#loads.set(id, this.#loadOf([id]) + groups);
     if (groups > 0) this.#copysets.set(voters.toSorted().join(), voters);
   }
@@ -104,8 +104,8 @@ export class Planner {
     return presences.includes('stopping') && 2 * up.length <= presences.length;
   }
 
-  /** Returns the places with other servers for those that won't come back, or null if nothing can or has to change. */
-  repaired(group: PlacedGroup): readonly Place[] | null {
+  /** Returns a placement that replaces the servers that won't come back, or null if nothing can or has to change. */
+  repaired(group: PlacedGroup): readonly Assignment[] | null {
     const { main, presenceOf, isLive } = this.#servers;
     const { places, voters: count, machines } = group;
     const voters = idsOf(places, 'voter');
@@ -119,20 +119,20 @@ export class Planner {
     // A standby has the data already, so it also replaces a server that might still return.
     const copied = this.fill(staying('stopped', 'lost'), count, standbys);
     const next = new Set(this.fill([...new Set([...copied, ...staying('lost')])].slice(0, count), count, candidates));
-    // A member keeps its place if no other server is free.
+    // A member stays assigned if no other server is free.
     const members = voters.filter((id) => memberOf(main, id) !== undefined);
     for (const id of [...members.filter(isLive), ...members]) if (next.size < count) next.add(id);
     if (next.size === 0) return null;
     // An observer was asked for, so it stays for as long as it's a member.
-    const stays = ({ id, role }: Place) =>
+    const stays = ({ id, role }: Assignment) =>
       role === 'standby' ? presenceOf(id) !== 'lost' : memberOf(main, id) !== undefined;
-    const rest = places.filter((place) => place.role !== 'voter' && !next.has(place.id) && stays(place));
+    const rest = places.filter((each) => each.role !== 'voter' && !next.has(each.id) && stays(each));
     const isSame = next.size + rest.length === places.length && voters.length === next.size;
     return isSame && voters.every((id) => next.has(id)) ? null : [...asVoters([...next]), ...rest];
   }
 
-  /** Returns a move from busy servers to idle ones, or null if all carry about the same. Servers that were named keep their groups. */
-  fairer(): { readonly group: PlacedGroup; readonly places: readonly Place[] } | null {
+  /** Returns a move from busy servers to idle ones, or null if the load is about even. Servers that were named keep their groups. */
+  fairer(): { readonly group: PlacedGroup; readonly places: readonly Assignment[] } | null {
     const loadOf = ({ places, voters }: PlacedGroup) => this.#loadOf(idsOf(places, 'voter')) / voters;
     const movable = this.#groups.filter(({ isNamed }) => !isNamed);
     for (const group of movable.sort((a, b) => loadOf(b) - loadOf(a))) {
@@ -168,11 +168,11 @@ export function canVote(member: Member): boolean {
   return member.role === 'standby' || requestedRole(member) === 'voter';
 }
 
-function asVoters(ids: readonly NodeId[]): readonly Place[] {
+function asVoters(ids: readonly NodeId[]): readonly Assignment[] {
   return ids.map((id) => ({ id, role: 'voter' }));
 }
 
-/** Returns the places with other voters. */
-export function withVoters(places: readonly Place[], voters: readonly NodeId[]): readonly Place[] {
-  return [...asVoters(voters), ...places.filter(({ id, role }) => role !== 'voter' && !voters.includes(id))];
+/** Returns the assignments with their voters replaced by `voters`. */
+export function withVoters(assigned: readonly Assignment[], voters: readonly NodeId[]): readonly Assignment[] {
+  return [...asVoters(voters), ...assigned.filter(({ id, role }) => role !== 'voter' && !voters.includes(id))];
 }

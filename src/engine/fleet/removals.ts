@@ -3,7 +3,7 @@
 import type { InstanceId, Millis, NodeId } from '../../core/ids.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
-import { type Carried, type UnconfirmedRemoval, unawareOf } from '../../state/system/groups.js';
+import { type HostedGroup, type UnconfirmedRemoval, unawareOf } from '../../state/system/groups.js';
 import { PaxmeshError } from '../errors.js';
 import type { Group } from '../group/group.js';
 import type { MasterTask } from '../group/tasks/master-tasks.js';
@@ -39,7 +39,7 @@ export class Removals {
   async confirm(
     what: string,
     instance: InstanceId,
-    groups: readonly Carried[],
+    groups: readonly HostedGroup[],
     timeoutMs = this.#node.timeoutMs,
   ): Promise<void> {
     const { clock } = this.#node;
@@ -80,7 +80,7 @@ export class Removals {
   }
 
   /** Asks the servers that aren't in `aware` yet, adds those that have the instance, and returns those that the groups still need. */
-  async #unaware(instance: InstanceId, groups: readonly Carried[], aware: Set<NodeId>): Promise<readonly NodeId[]> {
+  async #unaware(instance: InstanceId, groups: readonly HostedGroup[], aware: Set<NodeId>): Promise<readonly NodeId[]> {
     const { tracker } = this.#node.main();
     const ask = async (id: NodeId): Promise<void> => {
       if (!aware.has(id) && (await this.#hasApplied(id, instance))) aware.add(id);

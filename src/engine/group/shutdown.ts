@@ -60,7 +60,7 @@ export class Shutdown {
     return memberOf(tracker.current, self)?.role !== 'voter' || this.mayStop;
   }
 
-  /** Whether this node can stop without costing the others their majority. Places.mayStop answers for placed groups. */
+  /** Whether this node can stop without costing the others their majority. Placements.mayStop answers for placed groups. */
   get mayStop(): boolean {
     const { logCache, placement, self, tracker } = this.#group;
     const own = memberOf(tracker.current, self);

@@ -9,9 +9,9 @@ export class Histogram {
   sum = 0;
 
   add(seconds: number): void {
-    let place = 0;
-    while (seconds > (LATENCY_SECONDS[place] ?? Number.POSITIVE_INFINITY)) place += 1;
-    this.counts[place] = (this.counts[place] ?? 0) + 1;
+    let bucket = 0;
+    while (seconds > (LATENCY_SECONDS[bucket] ?? Number.POSITIVE_INFINITY)) bucket += 1;
+    this.counts[bucket] = (this.counts[bucket] ?? 0) + 1;
     this.sum += seconds;
   }
 }

@@ -1,17 +1,17 @@
-// A group that other nodes carry, as a program in this process uses it. Calls go to a carrier. Whatever must be answered without
-// waiting comes from the carrier's last answer.
+// A group that other nodes host, as a program in this process uses it. Calls go to a host. Whatever must be answered without
+// waiting comes from the host's last answer.
 import type { InstanceId, Millis } from '../../core/ids.js';
 import { copyOf } from '../../state/copies.js';
 import type { GroupApi, ProgramGroup } from '../api.js';
 import { PaxmeshError } from '../errors.js';
-import { type Carriers, notSelf } from '../fleet/carriers.js';
+import { type GroupHosts, notSelf } from '../fleet/group-hosts.js';
 import type { Clock } from '../ports.js';
 import type { Calls } from '../services/calls.js';
 import { sleep } from '../sleep.js';
 import type { CheckpointView, GroupStatus, MasterView, MembersView, RetentionView } from '../views.js';
 
 const SERVICE = 'group';
-/** Longest time that a carrier holds back its answer until the group changes. */
+/** Longest time that a host holds back its answer until the group changes. */
 const WAIT_MS_MAX: Millis = 1000;
 const RETRY_MS: Millis = 100;
 
@@ -71,16 +71,16 @@ export class RemoteGroup implements ProgramGroup {
   readonly master: ProgramGroup['master'];
   readonly checkpoints: ProgramGroup['checkpoints'];
   readonly #name: string;
-  readonly #carriers: Carriers;
+  readonly #hosts: GroupHosts;
   readonly #calls: Calls;
   readonly #clock: Clock;
   #last: Snapshot | null = null;
   #applied: InstanceId = -1;
   #isRefreshing = false;
 
-  constructor(name: string, carriers: Carriers, calls: Calls, clock: Clock) {
+  constructor(name: string, hosts: GroupHosts, calls: Calls, clock: Clock) {
     this.#name = name;
-    this.#carriers = carriers;
+    this.#hosts = hosts;
     this.#calls = calls;
     this.#clock = clock;
     const group = this;
@@ -140,7 +140,7 @@ export class RemoteGroup implements ProgramGroup {
       });
     }
     if (this.#last !== null) return this.#last;
-    const status = this.#carriers.outline(this.#name);
+    const status = this.#hosts.outline(this.#name);
     const voters = status.members.filter(({ role }) => role === 'voter').length;
     const members = { gid: null, version: -1, voters, members: status.members };
     return { status, members, preferred: null, checkpoints: [], retention: null };
@@ -153,7 +153,7 @@ export class RemoteGroup implements ProgramGroup {
     }
   }
 
-  /** If no carrier answers, the status says so. Calls report why. */
+  /** If no host answers, the status says so. Calls report why. */
   async #refresh(waitMs: Millis): Promise<void> {
     try {
       await this.#call(null, waitMs);
@@ -168,15 +168,15 @@ export class RemoteGroup implements ProgramGroup {
     const call: GroupCall = { name, method, after: this.#applied, waitMs };
     const mayWrite = method !== null && method[0] !== 'machines';
     try {
-      const carrier = await this.#carriers.find(name);
-      const { result, applied, snapshot } = await this.#calls.call<GroupAnswer>(carrier, SERVICE, call, mayWrite);
+      const host = await this.#hosts.find(name);
+      const { result, applied, snapshot } = await this.#calls.call<GroupAnswer>(host, SERVICE, call, mayWrite);
       // An answer may have been overtaken.
       if (snapshot !== null && snapshot.status.applied >= (this.#last?.status.applied ?? -1)) this.#last = snapshot;
       this.#applied = Math.max(this.#applied, applied);
       return result;
     } catch (error) {
       if (error instanceof PaxmeshError && error.status >= 503) {
-        this.#carriers.forget(name);
+        this.#hosts.forget(name);
         // After a recovery, the log can be shorter.
         this.#applied = -1;
       }

@@ -45,7 +45,7 @@ export interface ClusterOptions {
   readonly version: string;
   readonly protocol: () => ProtocolView;
   readonly groups: ReadonlyMap<GroupId, Group>;
-  /** Returns the groups that only other nodes carry, with the members that they should have. */
+  /** Returns the groups that only other nodes host, with the members that they should have. */
   readonly elsewhere: () => Iterable<readonly [GroupId, readonly Address[]]>;
   readonly calls: Calls;
   readonly clock: Clock;
@@ -123,7 +123,7 @@ export class ClusterStatus {
     return reports.filter(({ report }) => (report?.unlinkedMs?.[node] ?? 0) >= forMs).map(({ id }) => id);
   }
 
-  /** Returns what a node says about a group, which this one might not carry, or null. */
+  /** Returns what a node says about a group, which this one might not host, or null. */
   async groupAt(node: NodeId, group: GroupId): Promise<NodeReport['group'] | null> {
     return (await this.#ask<NodeReport>(node, group, null))?.group ?? null;
   }
@@ -156,8 +156,8 @@ export class ClusterStatus {
       call = { questions, reports: this.#call(to, questions) };
       this.#unsent.set(to, call);
     }
-    const place = call.questions.push(question) - 1;
-    const report = (await call.reports)[place];
+    const index = call.questions.push(question) - 1;
+    const report = (await call.reports)[index];
     const isWanted = question[1] === null ? 'group' in Object(report) : Array.isArray(report);
     return isWanted ? (report as Wanted) : null;
   }

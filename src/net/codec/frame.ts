@@ -1,4 +1,4 @@
-// A frame: what one WebSocket message of an open link carries. Many (group, message) pairs, one sequence number.
+// A frame is one WebSocket message on an open link. It contains many (group, message) pairs and one sequence number.
 //
 //   sequence u53 | count u32 | (group, message) × count | mac, or crc32 if the link has no key
 //

@@ -6,7 +6,7 @@ import type { ReadyCheck } from '../../engine/views.js';
 import { POOL_NODES } from '../config/parsers.js';
 import type { PoolNode } from './pool-node.js';
 
-/** Time between two searches for stores in unexpected places. */
+/** Time between two searches for stores in unexpected locations. */
 const SEARCH_MS = 250;
 export const MOVE_DATA = 'take a backup with the former settings, and restore it into empty Redis servers';
 
@@ -27,7 +27,7 @@ export class PoolRecord {
   gid: string | null = null;
   readonly #nodes: readonly PoolNode[];
   #hasSeenOne = false;
-  /** Set when every Redis was searched, and none has a store in an unexpected place. */
+  /** Set when every Redis was searched, and none has a store in an unexpected location. */
   #hasSearched = false;
   #searchAt = 0;
 

@@ -18,7 +18,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'cancelled',
 ]);
 
-export interface Place {
+export interface Execution {
   readonly instance: InstanceId;
   readonly index: number;
   readonly verdict: Verdict;
@@ -41,9 +41,9 @@ export interface CommandRecord {
   /** A client was told that no attempt will ever have an effect. */
   isRefused: boolean;
   /** Where it was executed or rejected last, or null. */
-  place: Place | null;
+  execution: Execution | null;
   /** Where its attempts are in the log, and what became of each. */
-  readonly attempts: Place[];
+  readonly attempts: Execution[];
   /** The highest instance that was acknowledged before the first attempt. */
   floor: InstanceId | null;
 }
@@ -82,7 +82,7 @@ export class ClientHistory {
       open: 0,
       maybe: 0,
       isRefused: false,
-      place: null,
+      execution: null,
       attempts: [],
       floor: null,
     };
@@ -91,22 +91,22 @@ export class ClientHistory {
   }
 
   /** A command with this number is chosen. */
-  onChosen(number: number | null, group: GroupId, place: Place): void {
+  onChosen(number: number | null, group: GroupId, execution: Execution): void {
     const entry = number === null ? undefined : this.commands[number];
     demand(entry !== undefined && entry.group === group, 'validity', () => {
-      return `${group}/${place.instance}.${place.index} contains command ${number}, which no client proposed there`;
+      return `${group}/${execution.instance}.${execution.index} contains command ${number}, which no client proposed there`;
     });
-    if (place.verdict === 'duplicate' || place.verdict === 'replayed' || place.verdict === 'reused') return;
+    if (execution.verdict === 'duplicate' || execution.verdict === 'replayed' || execution.verdict === 'reused') return;
     // Whether a user's machine refuses it is known only when a node has applied it.
-    entry.attempts.push(place);
-    if (place.verdict === 'refused') return;
-    demand(entry.place === null || entry.place.verdict !== 'executed', 'executed-once', () => {
-      return `${group}: command ${number} is executed at ${at(place)}, after ${entry.place && at(entry.place)}`;
+    entry.attempts.push(execution);
+    if (execution.verdict === 'refused') return;
+    demand(entry.execution === null || entry.execution.verdict !== 'executed', 'executed-once', () => {
+      return `${group}: command ${number} is executed at ${at(execution)}, after ${entry.execution && at(entry.execution)}`;
     });
-    entry.place = place;
-    if (place.verdict !== 'executed') return;
+    entry.execution = execution;
+    if (execution.verdict !== 'executed') return;
     demand(!entry.isRefused && (entry.open > 0 || entry.maybe > 0), 'honest-outcome', () => {
-      return `${group}: command ${number} is executed at ${at(place)}, after its clients were told that it never would be`;
+      return `${group}: command ${number} is executed at ${at(execution)}, after its clients were told that it never would be`;
     });
   }
 
@@ -119,15 +119,15 @@ export class ClientHistory {
   onAcknowledged(entry: CommandRecord, instance: InstanceId, index: number, result: unknown): void {
     entry.open--;
     entry.maybe++;
-    const place = entry.place;
-    demand(place !== null, 'acknowledged-is-kept', () => {
+    const execution = entry.execution;
+    demand(execution !== null, 'acknowledged-is-kept', () => {
       return `${entry.group}: command ${entry.number} was acknowledged at ${instance}.${index}, and is not in the log`;
     });
     demand(
-      place.instance === instance && place.index === index && place.verdict === 'executed',
+      execution.instance === instance && execution.index === index && execution.verdict === 'executed',
       'acknowledged-is-kept',
       () => {
-        return `${entry.group}: command ${entry.number} was acknowledged at ${instance}.${index}, and is ${place.verdict} at ${at(place)}`;
+        return `${entry.group}: command ${entry.number} was acknowledged at ${instance}.${index}, and is ${execution.verdict} at ${at(execution)}`;
       },
     );
     const { floor } = entry;
@@ -135,8 +135,8 @@ export class ClientHistory {
       return `${entry.group}: command ${entry.number} is at ${instance}, and ${floor} was acknowledged before it was proposed`;
     });
     this.onSeen(entry.group, instance);
-    demand(JSON.stringify(result) === JSON.stringify(place.result), 'same-state', () => {
-      return `${entry.group}: command ${entry.number} returned ${JSON.stringify(result)}, not ${JSON.stringify(place.result)}`;
+    demand(JSON.stringify(result) === JSON.stringify(execution.result), 'same-state', () => {
+      return `${entry.group}: command ${entry.number} returned ${JSON.stringify(result)}, not ${JSON.stringify(execution.result)}`;
     });
   }
 
@@ -151,10 +151,10 @@ export class ClientHistory {
     // `none` speaks of all attempts with the same key.
     if (outcome === 'none') entry.isRefused = true;
     else entry.maybe++;
-    const place = entry.place;
+    const execution = entry.execution;
     if (outcome === 'committed') {
       demand(
-        place !== null,
+        execution !== null,
         'honest-outcome',
         () => `command ${entry.number} is reported as committed, and is not chosen`,
       );
@@ -162,8 +162,8 @@ export class ClientHistory {
     // A user's machine may refuse a command before it is proposed.
     const isEarly = code === 'command-rejected' && instance === undefined;
     if (code === 'result-not-kept' && outcome === 'committed') {
-      demand(place?.verdict === 'executed' && place.instance === instance, 'acknowledged-is-kept', () => {
-        return `command ${entry.number} is reported as applied in ${instance}; the log says ${place === null ? 'nothing' : at(place)}`;
+      demand(execution?.verdict === 'executed' && execution.instance === instance, 'acknowledged-is-kept', () => {
+        return `command ${entry.number} is reported as applied in ${instance}; the log says ${execution === null ? 'nothing' : at(execution)}`;
       });
     } else if ((REFUSALS.has(code) && !isEarly) || instance !== undefined) {
       // Only the machine's own database knows whether it has rejected the command.
@@ -176,25 +176,25 @@ export class ClientHistory {
         return `command ${entry.number} was answered with ${code} at ${instance}; the log says: ${logged || 'nothing'}`;
       });
     }
-    demand(outcome !== 'none' || place?.verdict !== 'executed', 'honest-outcome', () => {
-      return `command ${entry.number} was answered with ${code} and outcome none, and is executed at ${place && at(place)}`;
+    demand(outcome !== 'none' || execution?.verdict !== 'executed', 'honest-outcome', () => {
+      return `command ${entry.number} was answered with ${code} and outcome none, and is executed at ${execution && at(execution)}`;
     });
   }
 
   /** The client has asked what became of the command, or has cancelled it, while it had no attempt under way. */
   onOutcome(entry: CommandRecord, { state, instanceId, index }: ProposalState): void {
-    const { place } = entry;
-    const isExecuted = place?.verdict === 'executed';
+    const { execution } = entry;
+    const isExecuted = execution?.verdict === 'executed';
     if (state === 'cancelled') {
       demand(
         !isExecuted,
         'honest-outcome',
-        () => `command ${entry.number} is cancelled, and executed at ${place && at(place)}`,
+        () => `command ${entry.number} is cancelled, and executed at ${execution && at(execution)}`,
       );
       entry.isRefused = true;
     } else if (state === 'applied') {
-      demand(place?.instance === instanceId && place.index === index, 'honest-outcome', () => {
-        return `command ${entry.number} is reported at ${instanceId}.${index}; the log says ${place === null ? 'nothing' : at(place)}`;
+      demand(execution?.instance === instanceId && execution.index === index, 'honest-outcome', () => {
+        return `command ${entry.number} is reported at ${instanceId}.${index}; the log says ${execution === null ? 'nothing' : at(execution)}`;
       });
     }
   }
@@ -206,6 +206,6 @@ export class ClientHistory {
   }
 }
 
-function at(place: Place): string {
-  return `${place.instance}.${place.index}`;
+function at(execution: Execution): string {
+  return `${execution.instance}.${execution.index}`;
 }

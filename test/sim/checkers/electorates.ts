@@ -127,8 +127,8 @@ function names(membership: Membership): string {
   let text = NAMES.get(membership);
   if (text === undefined) {
     const name = ({ id, url, role, store, candidate, replaces, successor, isLeaving }: Member) => {
-      const place = `${replaces ? ` for ${replaces}` : ''}${successor ? ` until ${successor}` : ''}`;
-      return `${id} ${url} ${role} ${store}${candidate ? ' candidate' : ''}${isLeaving ? ' leaving' : ''}${place}`;
+      const handover = `${replaces ? ` for ${replaces}` : ''}${successor ? ` until ${successor}` : ''}`;
+      return `${id} ${url} ${role} ${store}${candidate ? ' candidate' : ''}${isLeaving ? ' leaving' : ''}${handover}`;
     };
     text = `${membership.voters ?? ''} ${membership.members.map(name).join(', ')}`;
     NAMES.set(membership, text);

@@ -59,20 +59,20 @@ class Churn {
     this.#random = new Random(Math.imul(seed + 1, 0x9e3779b1));
     this.#plan = drawChurn(this.#random);
     this.#trace = new RunTrace(lines);
-    const ids = Array.from({ length: NODES }, (_, place) => `n${place + 1}`);
+    const ids = Array.from({ length: NODES }, (_, index) => `n${index + 1}`);
     const members = ids.map(
-      (id, place): Member => ({
+      (id, index): Member => ({
         id,
         url: `http://${id}`,
-        role: place < 3 ? 'voter' : 'observer',
+        role: index < 3 ? 'voter' : 'observer',
         store: `store-of-${id}`,
       }),
     );
     const founding: Membership = { gid: 'churn', version: -1, members };
-    const places = new Map(ids.map((id, place) => [id, place]));
+    const indices = new Map(ids.map((id, index) => [id, index]));
     this.#checker = new AgreementChecker(
       GROUP,
-      places,
+      indices,
       founding,
       membersAfter,
       { push: () => undefined },

@@ -178,7 +178,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a restarted node is not ready until a majority has reported',
   ),
   scripted(
-    'main removes a server that still carries a group',
+    'main removes a server that still hosts a group',
     { 'main-waits-for-moves': instead('return [];') },
     'test/engine/copies.test.ts',
     'a removed server stays an observer until its groups have moved',
@@ -393,7 +393,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   scripted(
     'command numbers begin again when a group returns to a node',
     { 'numbers-continue': skip },
-    'test/engine/places.test.ts',
+    'test/engine/placements.test.ts',
     'a server does not repeat its command numbers when a group returns to it',
   ),
   // Its store had failed for another reason. By opening it again it fenced the newer process.

@@ -64,7 +64,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     'standbys',
   ),
   mutant(
-    'a voter that is connected and does not vote keeps its place',
+    'a voter that is connected and does not vote keeps its slot',
     { 'silent-voters-are-away': instead('return true;') },
     'progress',
     'broken-disks',

@@ -87,8 +87,8 @@ class Damage {
   /** Reads each value that was ever damaged, and the one before it. */
   async read(): Promise<void> {
     const { all, damaged } = this.#values;
-    for (const [place, value] of all.entries()) {
-      const isNear = damaged.has(value.mark) || damaged.has(all[place + 1]?.mark ?? '');
+    for (const [index, value] of all.entries()) {
+      const isNear = damaged.has(value.mark) || damaged.has(all[index + 1]?.mark ?? '');
       if (isNear) await this.#values.read(this.#operator.pick(this.#operator.running), value);
     }
   }
@@ -179,9 +179,9 @@ async function checkRestore(operator: Operator, values: KeptValues): Promise<voi
 
 export const damage = withOwnFaults(async (operator) => {
   const { random } = operator.scene;
-  const places = operator.oneIn(3) ? undefined : operator.shuffled('abc').slice(operator.pick([0, 1, 2, 2]));
-  const members = places ?? [...'abc'];
-  const values = await KeptValues.create(operator, STAYS_READABLE, places);
+  const placement = operator.oneIn(3) ? undefined : operator.shuffled('abc').slice(operator.pick([0, 1, 2, 2]));
+  const members = placement ?? [...'abc'];
+  const values = await KeptValues.create(operator, STAYS_READABLE, placement);
   const notes = Array.from({ length: NOTES }, (_, number) => `note-${number};`);
   for (const note of notes) {
     await values.write('a', 3 + random.below(15), random.below(300_000));

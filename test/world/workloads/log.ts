@@ -31,8 +31,8 @@ export const log: Workload = async (scene) => {
       story.add(name, `proposes ${value} through ${id}: ${answer.type}${isAnswer ? '' : ` ${answer.code}`}`);
     }
   });
-  for (const [place, commits] of followers.entries()) {
-    scene.background(`follower-${place + 1}`, async (paxmesh) => {
+  for (const [index, commits] of followers.entries()) {
+    scene.background(`follower-${index + 1}`, async (paxmesh) => {
       for await (const commit of paxmesh.follow({ from: 'earliest' })) commits.push(commit);
     });
   }
@@ -40,20 +40,20 @@ export const log: Workload = async (scene) => {
 
   const [first = [], second = []] = followers;
   const ids = first.map(({ instanceId }) => instanceId);
-  const places = new Map<unknown, number[]>();
+  const instances = new Map<unknown, number[]>();
   for (const { instanceId, values } of first) {
-    for (const { value } of values) places.set(value, [...(places.get(value) ?? []), instanceId]);
+    for (const { value } of values) instances.set(value, [...(instances.get(value) ?? []), instanceId]);
   }
-  for (const [place, id] of ids.entries()) {
-    scene.check(place === 0 || id > (ids[place - 1] ?? id), `instance ${id} follows ${ids[place - 1]}`, 'follower-1');
+  for (const [index, id] of ids.entries()) {
+    scene.check(index === 0 || id > (ids[index - 1] ?? id), `instance ${id} follows ${ids[index - 1]}`, 'follower-1');
     scene.check(
-      second[place]?.instanceId === id,
-      `follower-2 got ${second[place]?.instanceId} in place of ${id}`,
+      second[index]?.instanceId === id,
+      `follower-2 got ${second[index]?.instanceId} in place of ${id}`,
       'follower-2',
     );
   }
   for (const [value, outcome] of outcomes) {
-    const count = places.get(value)?.length ?? 0;
+    const count = instances.get(value)?.length ?? 0;
     const wanted = { acknowledged: [1], none: [0], unknown: [0, 1] }[outcome];
     scene.check(wanted.includes(count), `the log has ${value} ${count} times, and its outcome is ${outcome}`, value);
   }

@@ -15,8 +15,8 @@ async function prepare(operator: Operator, values: KeptValues, to: Iterable<stri
   const bytes = random.between(0.5, 2) * MEGABYTE;
   await values.write('a', 20 + random.below(40), bytes);
   const members = (await operator.members('a', values.group)) ?? [];
-  const carriers = operator.running.filter((id) => members.some((member) => member.id === id));
-  if (!operator.oneIn(4)) await values.checkpoint(carriers);
+  const hosts = operator.running.filter((id) => members.some((member) => member.id === id));
+  if (!operator.oneIn(4)) await values.checkpoint(hosts);
   operator.slowDown(to, (1000 * bytes) / copyMs);
   values.use();
   return bytes;

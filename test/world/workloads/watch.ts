@@ -13,8 +13,8 @@ const MIRRORS = 4;
 export const watch: Workload = async (scene) => {
   const key = (number: number): string => `w/${String(number).padStart(4, '0')}`;
   for (let from = 0; from < KEYS; from += KEYS_AT_ONCE) {
-    const then = Array.from({ length: KEYS_AT_ONCE }, (_, place) => ({
-      put: { key: key(from + place), value: VALUE },
+    const then = Array.from({ length: KEYS_AT_ONCE }, (_, index) => ({
+      put: { key: key(from + index), value: VALUE },
     }));
     await scene.manage('POST', '/kv', { then });
   }
@@ -22,7 +22,7 @@ export const watch: Workload = async (scene) => {
   await scene.quiet();
   const mirrors: ReadonlyMap<string, unknown>[] = [];
   for (let number = 1; number <= CHANGES; number++) {
-    const names = Array.from({ length: MIRRORS }, (_, place) => `mirror-${number}-${place}`);
+    const names = Array.from({ length: MIRRORS }, (_, index) => `mirror-${number}-${index}`);
     for (const name of names) {
       scene.background(name, async ({ kv }) => void mirrors.push(await kv.mirror('w/')));
     }

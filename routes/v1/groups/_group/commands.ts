@@ -2,7 +2,7 @@
 
 import type { FastifyPluginAsync, FastifyRequest } from 'fastify';
 import { joined, lines } from '../../../../src/http/bodies.js';
-import { carryOut, linesIn } from '../../../../src/http/line-calls.js';
+import { executeCommands, linesIn } from '../../../../src/http/line-calls.js';
 import { operations } from '../../../../src/http/operations.js';
 import { batchBodyBytesMax, LINES_TYPE } from '../../../../src/http/schemas/batch.js';
 import { receiveCommands } from '../../../../src/http/schemas/command-line.js';
@@ -28,7 +28,7 @@ const commandRoutes: FastifyPluginAsync = async (app) => {
     problems: [400, 404, 409, 412, 413, 415, 422, 503, 504],
     handler: async (request, reply) => {
       const commands = await receiveCommands(linesIn(request), app);
-      const answers = await carryOut(request, commands, proposeOptions(request), reply.byteCounter());
+      const answers = await executeCommands(request, commands, proposeOptions(request), reply.byteCounter());
       reply.header('content-type', LINES_TYPE);
       return joined(answers, app.node.budget);
     },

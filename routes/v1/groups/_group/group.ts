@@ -8,9 +8,9 @@ import { TimeoutQuery } from '../../../../src/http/schemas/parameters.js';
 import { invalidRequest, otherHistory } from '../../../../src/http/schemas/problem.js';
 import { Type } from '../../../../src/http/schemas/type.js';
 
-/** Throws what `request.group` does, but works for groups that other nodes carry. */
+/** Throws what `request.group` does, but works for groups that other nodes host. */
 async function statusOf({ server, params, query }: FastifyRequest): Promise<GroupStatus> {
-  const status = await server.node.carriers.status((params as { readonly group: string }).group);
+  const status = await server.node.hosts.status((params as { readonly group: string }).group);
   const { gid = status.gid } = query as { readonly gid?: string };
   if (gid !== status.gid) throw otherHistory(status.group, status.gid);
   return status;
@@ -22,7 +22,7 @@ const groupRoutes: FastifyPluginAsync = async (app) => {
   on('GET ', {
     id: 'getGroup',
     summary: 'Get the status of a group',
-    answers: { 200: ['As this node sees it, or else one that carries the group', 'GroupStatus'] },
+    answers: { 200: ['As this node sees it, or else one that hosts the group', 'GroupStatus'] },
     handler: (request) => {
       const status = withPoolAddresses(app, request.group.status());
       return { ...status, master: masterFor(request, status.master) };
@@ -41,7 +41,7 @@ const groupRoutes: FastifyPluginAsync = async (app) => {
     handler: async (request) => {
       const { group: name } = await statusOf(request);
       await app.node.groups.place(name, request.body.members, request.query);
-      return app.node.carriers.untilMoved(name, request.query);
+      return app.node.hosts.untilMoved(name, request.query);
     },
   });
 

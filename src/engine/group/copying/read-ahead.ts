@@ -79,11 +79,11 @@ export class ReadAhead {
   /** Fills the window with the pages that come next, and returns all pages. */
   #request(first: InstanceId, end: InstanceId): readonly Page[] {
     const pages = this.#pages;
-    for (let place = 0, next = end; place < this.#window && next > first; place++) {
-      const older = pages[place];
+    for (let index = 0, next = end; index < this.#window && next > first; index++) {
+      const older = pages[index];
       const from = Math.max(first, next - this.#pageSize, older?.end ?? first);
-      if (from < next) pages.splice(place, 0, this.#pageOf(from, next));
-      next = pages[place]?.from ?? first;
+      if (from < next) pages.splice(index, 0, this.#pageOf(from, next));
+      next = pages[index]?.from ?? first;
     }
     pages.length = Math.min(pages.length, 2 * WINDOW_MAX);
     return pages;

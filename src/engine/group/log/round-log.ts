@@ -125,8 +125,8 @@ export class RoundLog {
   /** Also finds completed rounds, because votes still arrive after a majority. */
   #find(instance: InstanceId): Round | null {
     if (this.#open?.instanceId === instance) return this.#open;
-    for (let place = this.#rounds.length - 1; place >= 0; place--) {
-      const round = this.#rounds[place];
+    for (let index = this.#rounds.length - 1; index >= 0; index--) {
+      const round = this.#rounds[index];
       if (round === undefined || round.instanceId < instance) return null;
       if (round.instanceId === instance) return round;
     }

@@ -7,7 +7,7 @@ import { type Outcomes, readJson } from '../../messages.js';
 /** Most text of results in a report. */
 const RESULTS_MAX = 1024 * 1024;
 const NOT_KEPT: CommandOutcome = { applied: true, result: null, isResultKept: false };
-/** In the place of a command that the receiver has not sent. */
+/** Placeholder for a command that the receiver has not sent. */
 const OTHER = 'null';
 
 export class OutcomeReports {

@@ -326,7 +326,7 @@ export class PeerTracker {
     };
   }
 
-  /** Returns the voter whose place the member takes. The first standby takes that of the first voter that is away. */
+  /** Returns the voter that the member replaces. The first standby replaces the first voter that is away. */
   #replacedBy({ id, role, replaces }: Member): NodeId | null {
     const { members } = this.#current;
     if (role !== 'standby') return replaces ?? members.find(({ successor }) => successor === id)?.id ?? null;

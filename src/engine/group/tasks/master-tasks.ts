@@ -119,7 +119,7 @@ const NOT_YET = Number.POSITIVE_INFINITY;
 
 /**
  * Changes the members as core/next-change.ts says, one change at a time, computed from the membership as applied. The
- * other groups get the members of `main`, so that operators change them once, or the places that `main` has agreed on.
+ * other groups get the members of `main`, so that operators change them once, or the placement that `main` has agreed on.
  */
 export function reconcileMembers(
   group: Pick<
@@ -167,7 +167,7 @@ export function reconcileMembers(
     return used.some(([name, version]) => (group.reports.versionOn(change.id, name) ?? version) < version);
   };
   /** Only `main` readmits the voters of the groups that follow it. Voters that are down are replaced first. */
-  const changesOfPlaces = (wanted: Membership): readonly MembershipChange[] => {
+  const changesOfPlacement = (wanted: Membership): readonly MembershipChange[] => {
     const { current } = tracker;
     const members = current.members.toSorted((a, b) => Number(tracker.isLive(a.id)) - Number(tracker.isLive(b.id)));
     const moves = changesTowards(wanted, { ...current, members });
@@ -188,7 +188,7 @@ export function reconcileMembers(
     if (placement === null) return nextChange(current, see, isPossible);
     const wanted = placement.members();
     const changes = placement.isPlaced()
-      ? changesOfPlaces(wanted)
+      ? changesOfPlacement(wanted)
       : [...unfinished(current, see), ...changesOfMain(wanted)];
     return changes.find((change) => keepsQuorum(current, change, see) && isPossible(change)) ?? null;
   };

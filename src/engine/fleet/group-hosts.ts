@@ -1,4 +1,4 @@
-// Finds the nodes that answer for groups which this one doesn't carry. It asks them, because `main` only knows where a group
+// Finds the nodes that answer for groups which this one doesn't host. It asks them, because `main` only knows where a group
 // should be, and during a move, or after a restore, it's somewhere else.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
@@ -11,7 +11,7 @@ import type { ClusterStatus } from '../services/cluster-status.js';
 import { sleep } from '../sleep.js';
 import type { GroupReport, GroupStatus, MasterView, MemberView, TimeoutOptions } from '../views.js';
 
-/** After this time, a request still goes to the known carrier, but makes this node look for a better one. */
+/** After this time, a request still goes to the known host, but makes this node look for a better one. */
 const FRESH_MS: Millis = 2000;
 /** Estimated time to get the status of a group. */
 const STATUS_MICROS = 50;
@@ -31,16 +31,16 @@ interface Uses {
   isCaughtUp(): boolean;
 }
 
-interface Carrier {
+interface GroupHost {
   readonly node: NodeId;
   readonly report: GroupReport;
 }
 
-export class Carriers {
+export class GroupHosts {
   readonly #node: Uses;
-  /** Each change of a group's places makes a new key. */
+  /** Each change of a group's placement makes a new key. */
   readonly #known = new WeakMap<AddedGroup, { readonly node: NodeId; readonly at: Millis }>();
-  readonly #searches = new WeakMap<AddedGroup, Promise<Carrier | null>>();
+  readonly #searches = new WeakMap<AddedGroup, Promise<GroupHost | null>>();
   #index: readonly [of: readonly AddedGroup[], byName: ReadonlyMap<string, AddedGroup>] = [[], new Map()];
 
   constructor(node: Uses) {
@@ -66,8 +66,8 @@ export class Carriers {
       if (clock.now() - known.at >= FRESH_MS) void this.#search(group);
       return known.node;
     }
-    const carrier = await this.#search(group);
-    if (carrier !== null) return carrier.node;
+    const host = await this.#search(group);
+    if (host !== null) return host.node;
     const members = this.membersOf(name);
     if (members.some(({ live }) => live)) throw new PaxmeshError('catching-up', `no node has the group ${name} yet`);
     const ids = members.map(({ id }) => id).join(', ');
@@ -83,20 +83,20 @@ export class Carriers {
     return byNode;
   }
 
-  /** Called when the carrier could not serve a request. */
+  /** Called when the host could not serve a request. */
   forget(name: string): void {
     const group = this.#byName.get(name);
     if (group !== undefined) this.#known.delete(group);
   }
 
-  /** Returns the status of a group as this node sees it, or else as a carrier does. Throws group-not-found, catching-up. */
+  /** Returns the status of a group as this node sees it, or else as a host does. Throws group-not-found, catching-up. */
   async status(name: string): Promise<GroupStatus> {
     const own = this.#node.group(name);
     if (own !== undefined) return own.status();
     const group = this.#listed(name);
-    const carrier = await this.#search(group);
-    if (carrier === null) return this.#outline(group);
-    const { checks: _, ...status } = carrier.report;
+    const host = await this.#search(group);
+    if (host === null) return this.#outline(group);
+    const { checks: _, ...status } = host.report;
     return { ...status, master: notSelf(status.master) };
   }
 
@@ -134,7 +134,7 @@ export class Carriers {
     return this.#membersOf(this.#listed(name));
   }
 
-  /** Returns the members that each group should have that only other nodes carry, by its id. */
+  /** Returns the intended members of each group that only other nodes host, by group id. */
   membersElsewhere(): ReadonlyMap<GroupId, readonly MemberView[]> {
     const groups = [...this.#byName.values()].filter(({ name }) => this.isElsewhere(name));
     return new Map(groups.map((group) => [group.id, this.#membersOf(group)]));
@@ -148,7 +148,7 @@ export class Carriers {
   #membersOf(group: AddedGroup): readonly MemberView[] {
     const { tracker } = this.#node.main();
     return (group.places ?? tracker.current.members).map(({ id, role }) => {
-      // A server that was removed keeps its place until another one has it.
+      // A server that was removed stays assigned until another one replaces it.
       const { url = '' } = memberOf(tracker.current, id) ?? {};
       return { id, url, role, replaces: null, live: tracker.isLive(id), lastChosen: null, needsReadmission: false };
     });
@@ -178,16 +178,16 @@ export class Carriers {
     };
   }
 
-  #search(group: AddedGroup): Promise<Carrier | null> {
+  #search(group: AddedGroup): Promise<GroupHost | null> {
     const search = this.#searches.get(group) ?? this.#best(group).finally(() => this.#searches.delete(group));
     this.#searches.set(group, search);
     return search;
   }
 
-  async #best(group: AddedGroup): Promise<Carrier | null> {
+  async #best(group: AddedGroup): Promise<GroupHost | null> {
     const { cluster, clock, main } = this.#node;
     const reports = await cluster.reportsOf(group.id, this.#membersOf(group));
-    const rankOf = ({ node, report: { checks, master } }: Carrier): number =>
+    const rankOf = ({ node, report: { checks, master } }: GroupHost): number =>
       (checks.every(({ ok }) => ok) ? 4 : 0) + (main().tracker.stays(node) ? 2 : 0) + Number(master.self);
     const [best = null] = reports
       .flatMap(({ id: node, report }) => (report === null ? [] : [{ node, report: report.group }]))

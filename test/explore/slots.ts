@@ -15,7 +15,7 @@ import { changedMembership, type MembershipChange } from '../../src/core/members
 import { keepsQuorum, mayStop, nextChange, type See } from '../../src/core/next-change.js';
 import type { Exploration } from './explorer.js';
 
-export interface PlacesSetting {
+export interface SlotsSetting {
   readonly members: Membership;
   /** Nodes that may join, beyond the members. */
   readonly newcomers: readonly NodeId[];
@@ -59,7 +59,7 @@ const EMPTY = -1;
 /** A write was acknowledged and is lost, or a majority lives and cannot decide anything. */
 class Hole extends Error {}
 
-export function explorePlaces(setting: PlacesSetting): Exploration {
+export function exploreSlots(setting: SlotsSetting): Exploration {
   const ids = [...setting.members.members.map(({ id }) => id), ...setting.newcomers];
   const isMember = (id: NodeId) => memberOf(setting.members, id) !== undefined;
   const node = { is: 'up', losses: 0, hasVoted: false, forgets: false, leaves: 'no' } as const;
@@ -97,7 +97,7 @@ export function explorePlaces(setting: PlacesSetting): Exploration {
   return { states: seen.size, history: null };
 }
 
-function* stepsFrom(state: State, setting: PlacesSetting): Generator<Step> {
+function* stepsFrom(state: State, setting: SlotsSetting): Generator<Step> {
   const { deciding, nodes } = state;
   const open = deciding.length - 1;
   const current = deciding[open] as Membership;
@@ -138,7 +138,7 @@ function* stepsFrom(state: State, setting: PlacesSetting): Generator<Step> {
 }
 
 /** What happens to a node that runs. A majority of the voters must stay. */
-function* departures(state: State, setting: PlacesSetting, node: Node): Generator<Step> {
+function* departures(state: State, setting: SlotsSetting, node: Node): Generator<Step> {
   const { id } = node;
   if (state.crashes < setting.crashes) {
     for (const is of ['down', 'stuck'] as const) {
@@ -181,7 +181,7 @@ function isDemoted({ deciding, nodes }: State, { id }: Node): boolean {
 }
 
 /** An operator makes an observer of a voter, and will stop it. */
-function* demotions(state: State, setting: PlacesSetting, by: Node): Generator<Step> {
+function* demotions(state: State, setting: SlotsSetting, by: Node): Generator<Step> {
   const current = state.deciding.at(-1) as Membership;
   const basis = { gid: current.gid ?? '', expects: current.version };
   for (const { id } of state.departures < setting.departures ? votersOf(current) : []) {
@@ -237,7 +237,7 @@ function majorities({ deciding, nodes }: State, by: Node): readonly (readonly No
 
 function subsets(nodes: readonly Node[], size: number): readonly (readonly Node[])[] {
   if (size === 0) return [[]];
-  return nodes.flatMap((node, place) => subsets(nodes.slice(place + 1), size - 1).map((rest) => [node, ...rest]));
+  return nodes.flatMap((node, index) => subsets(nodes.slice(index + 1), size - 1).map((rest) => [node, ...rest]));
 }
 
 /** Whether the failures so far are tolerable: a majority lives, of the voters that count by now. */

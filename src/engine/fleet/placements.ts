@@ -1,4 +1,4 @@
-// The places of groups, from the side of one node: it changes them on request, copies groups while it's new, tells `main` when a
+// This node's part in placing groups: it changes a placement on request, copies groups while it's new, tells `main` when a
 // group has moved, and knows whether it can stop.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { isLearned, type Member, type Membership, memberOf, votersOf, withoutLeaving } from '../../core/membership.js';
@@ -7,14 +7,14 @@ import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import {
   type AddedGroup,
-  carries,
+  type Assignment,
   type GroupsCommand,
-  hasPlace,
   idsOf,
+  isAssigned,
+  isHostOf,
   isPlaced,
   MAIN,
   type MachineVersion,
-  type Place,
   type PlacedGroup,
 } from '../../state/system/groups.js';
 import { PaxmeshError } from '../errors.js';
@@ -47,12 +47,12 @@ interface Uses {
   readonly groups: ReadonlyMap<GroupId, Group>;
 }
 
-export class Places {
+export class Placements {
   readonly #node: Uses;
   /** The groups that this new server is waiting for, or null if it has all. */
   #copying: readonly PlacedGroup[] | null = null;
-  /** The places of the groups that this node is adding, so that requests at the same time get different servers. */
-  readonly #adding = new Set<readonly Place[]>();
+  /** The placements of the groups that this node is adding, so that concurrent requests get different servers. */
+  readonly #adding = new Set<readonly Assignment[]>();
   #closed = false;
 
   constructor(node: Uses) {
@@ -65,15 +65,15 @@ export class Places {
 
   /** Chooses the servers for a new group, and calls `add` with them. Throws why there are none. */
   async forNewGroup<T>(voters: Voters, add: (ids: readonly NodeId[]) => Promise<T>): Promise<T> {
-    const places = withVoters([], this.#choose(voters, []));
-    this.#adding.add(places);
-    return add(idsOf(places)).finally(() => this.#adding.delete(places));
+    const assigned = withVoters([], this.#choose(voters, []));
+    this.#adding.add(assigned);
+    return add(idsOf(assigned)).finally(() => this.#adding.delete(assigned));
   }
 
-  /** Returns the servers for a group that uses these machines. Those in `places` are preferred. Throws why there are none. */
-  #choose(voters: Voters, machines: readonly MachineVersion[], places: readonly Place[] = []): readonly NodeId[] {
+  /** Returns the servers for a group that uses these machines. Those in `old` are preferred. Throws why there are none. */
+  #choose(voters: Voters, machines: readonly MachineVersion[], old: readonly Assignment[] = []): readonly NodeId[] {
     const { isLive } = this.#servers;
-    const ids = typeof voters === 'number' ? this.#some(voters, machines, places) : [...new Set(voters)];
+    const ids = typeof voters === 'number' ? this.#some(voters, machines, old) : [...new Set(voters)];
     if (ids.length === 0) throw new PaxmeshError('invalid-request', 'a group needs at least one member');
     for (const id of ids) this.#mustFit(id, machines);
     const down = ids.filter((id) => !isLive(id));
@@ -82,14 +82,14 @@ export class Places {
     throw new PaxmeshError('would-lose-quorum', detail);
   }
 
-  #some(count: number, machines: readonly MachineVersion[], places: readonly Place[]): readonly NodeId[] {
+  #some(count: number, machines: readonly MachineVersion[], old: readonly Assignment[]): readonly NodeId[] {
     const planner = this.#planner();
     for (const adding of this.#adding) planner.moved([], adding);
     const up = planner.candidates(machines);
     const all = planner.candidates(machines, ['up', 'away', 'stopping']);
     // The group will probably use the machines of this app.
     const alike = planner.candidates(this.#main.reports.own.map(({ name }) => ({ name, version: 1 })));
-    let ids: readonly NodeId[] = idsOf(places, 'voter')
+    let ids: readonly NodeId[] = idsOf(old, 'voter')
       .filter((id) => all.includes(id))
       .slice(0, count);
     for (const some of [up.filter((id) => alike.includes(id)), up, all]) ids = planner.fill(ids, count, some);
@@ -134,7 +134,7 @@ export class Places {
   }
 
   /** Computes the change again if another one came first. */
-  async #change(id: GroupId, timeoutMs: Millis, changeOf: (group: AddedGroup) => PlacesChange): Promise<void> {
+  async #change(id: GroupId, timeoutMs: Millis, changeOf: (group: AddedGroup) => PlacementChange): Promise<void> {
     const { clock } = this.#node;
     for (const until = clock.now() + timeoutMs; ; ) {
       const group = this.#find(id);
@@ -179,7 +179,7 @@ export class Places {
       isInCluster: (node) => memberOf(this.#main.tracker.current, node) !== undefined,
       addressOf: (node) => this.#addressOf(node),
       change: (before, after, timeoutMs = this.#node.timeoutMs) =>
-        this.#change(id, timeoutMs, (group) => this.#changedBy(group, placesOf(before), placesOf(after))),
+        this.#change(id, timeoutMs, (group) => this.#changedBy(group, assignmentsOf(before), assignmentsOf(after))),
       hasNews: () => this.#newsOf(id) !== null,
       report: () => {
         const news = isReporting ? null : this.#newsOf(id);
@@ -192,11 +192,11 @@ export class Places {
   }
 
   /** Only makes the difference, because `main` may have changes that the group has not made yet. */
-  #changedBy(group: AddedGroup, before: readonly Place[], after: readonly Place[]): PlacesChange {
-    const added = after.filter((place) => !idsOf(before, place.role).includes(place.id));
+  #changedBy(group: AddedGroup, before: readonly Assignment[], after: readonly Assignment[]): PlacementChange {
+    const added = after.filter((each) => !idsOf(before, each.role).includes(each.id));
     for (const { id } of added) this.#mustFit(id, this.#machinesOf(group));
     const changed = [...idsOf(added), ...idsOf(before).filter((id) => !idsOf(after).includes(id))];
-    // The standbys of `main` have no place in a group that has its own members.
+    // The standbys of `main` aren't assigned to a group that has its own members.
     const present = group.places ?? before.filter(({ role }) => role !== 'standby');
     const places = [...present.filter(({ id }) => !changed.includes(id)), ...added];
     const { length: voters } = idsOf(places, 'voter');
@@ -212,15 +212,15 @@ export class Places {
     if (machines !== group.machines) return { op: 'use', id, machines };
     if (group.movesFrom.length === 0 || !hasVoters(own, group)) return null;
     const { members } = own.tracker.current;
-    const isInPlace = ({ id, role }: Member) => idsOf(group.places, role).includes(id);
-    const hasArrived = members.length === group.places.length && members.every(isInPlace);
+    const hasAssignedRole = ({ id, role }: Member) => idsOf(group.places, role).includes(id);
+    const hasArrived = members.length === group.places.length && members.every(hasAssignedRole);
     return hasArrived ? { op: 'arrive', id, expects: group.version } : null;
   }
 
   /** Whether a group on this node answers requests. Before it's a member, it has nothing to answer with. */
   serves(group: Group): boolean {
     const placed = this.#placedOf(group);
-    return placed === null || (!group.isOutside && carries(this.#node.self, placed));
+    return placed === null || (!group.isOutside && isHostOf(this.#node.self, placed));
   }
 
   /** Returns what a group contributes to the readiness of this node. */
@@ -228,7 +228,7 @@ export class Places {
     const { self } = this.#node;
     const placed = this.#placedOf(group);
     if (placed === null) return group.ready();
-    if (!hasPlace(self, placed)) return [];
+    if (!isAssigned(self, placed)) return [];
     if (!group.isOutside) return group.ready();
     if (!idsOf(placed.places, 'voter').includes(self)) return [];
     return [{ name: `${group.name}/level`, ok: false, code: 'catching-up', detail: 'this node is copying the group' }];
@@ -243,7 +243,7 @@ export class Places {
   /** Returns what the groups other than `main` still need of a member. */
   needsOf(member: NodeId): readonly Need[] {
     return this.#main.replicated.groups.list.added.flatMap((added): readonly Need[] => {
-      if (isPlaced(added)) return carries(member, added) ? ['move'] : [];
+      if (isPlaced(added)) return isHostOf(member, added) ? ['move'] : [];
       const group = this.#node.groups.get(added.id);
       // This node doesn't know yet whether the group has values.
       if (group === undefined || group.isOutside || !group.health.isCaughtUp) return ['values'];
@@ -255,7 +255,7 @@ export class Places {
     });
   }
 
-  /** Whether this server has a place in a group that isn't on all servers. */
+  /** Whether this server is assigned to a group that isn't on all servers. */
   get hasAny(): boolean {
     return this.#placed.some(({ places }) => idsOf(places).includes(this.#node.self));
   }
@@ -270,8 +270,8 @@ export class Places {
       const { tracker } = own;
       const voters = idsOf(group.places, 'voter');
       const role = memberOf(tracker.current, self)?.role;
-      const hasOtherPlace = role !== 'voter' && idsOf(group.places).includes(self);
-      if (!voters.includes(self) && (role === undefined || hasOtherPlace)) return true;
+      const hasOtherRole = role !== 'voter' && idsOf(group.places).includes(self);
+      if (!voters.includes(self) && (role === undefined || hasOtherRole)) return true;
       if (!hasVoters(own, group) && voters.every((id) => tracker.isLive(id))) return false;
       if (!this.#main.tracker.hasQuorum()) return true;
       planner ??= this.#planner();
@@ -345,7 +345,7 @@ export class Places {
   }
 }
 
-type PlacesChange = Pick<GroupsCommand & { op: 'place' }, 'places' | 'voters' | 'isNamed'>;
+type PlacementChange = Pick<GroupsCommand & { op: 'place' }, 'places' | 'voters' | 'isNamed'>;
 
 /** Whether the group has the voters that `main` wants, and a majority of them knows it. */
 function hasVoters({ log, tracker }: Group, { places }: PlacedGroup): boolean {
@@ -355,7 +355,7 @@ function hasVoters({ log, tracker }: Group, { places }: PlacedGroup): boolean {
   return isKnown && voters.length === wanted.length && voters.every(({ id }) => wanted.includes(id));
 }
 
-/** A server that was removed from `main` stays a member until another one has its place. */
+/** A server that was removed from `main` stays a member until another one replaces it. */
 function wantedMembers({ places }: PlacedGroup, main: Membership, current: Membership): Membership {
   const members = places.flatMap(({ id, role }): Member[] => {
     const url = (memberOf(main, id) ?? memberOf(current, id))?.url;
@@ -365,8 +365,8 @@ function wantedMembers({ places }: PlacedGroup, main: Membership, current: Membe
   return lacksVoter ? current : { ...current, members };
 }
 
-/** Returns the places of these members, after all changes that have begun. */
-function placesOf(members: readonly Member[]): readonly Place[] {
+/** Returns the assignments of these members, after all changes that have begun. */
+function assignmentsOf(members: readonly Member[]): readonly Assignment[] {
   return members
     .filter(({ successor, isLeaving }) => successor === undefined && isLeaving === undefined)
     .filter(({ id }) => !members.some(({ replaces }) => replaces === id))

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
 import type { GroupApi } from '../../src/engine/api.js';
-import type { Voters } from '../../src/engine/fleet/places.js';
+import type { Voters } from '../../src/engine/fleet/placements.js';
 import { FORGOTTEN_AFTER, MOVES_MAX, STANDS_BY_FOR } from '../../src/engine/limits.js';
 import type { StateMachine } from '../../src/state/state-machine.js';
 import { idsOf } from '../../src/state/system/groups.js';
@@ -85,15 +85,15 @@ class Servers {
     return names;
   }
 
-  carriers(name: string): string {
+  hosts(name: string): string {
     return [...this.up]
       .filter((id) => this.cluster.node(id).group(name) !== undefined)
       .sort()
       .join('');
   }
 
-  group(name: string, id = this.carriers(name)[0] as NodeId): GroupApi {
-    return this.cluster.node(id).group(name) ?? assert.fail(`${id} does not carry ${name}`);
+  group(name: string, id = this.hosts(name)[0] as NodeId): GroupApi {
+    return this.cluster.node(id).group(name) ?? assert.fail(`${id} does not host ${name}`);
   }
 
   voters(name: string): string {
@@ -112,7 +112,7 @@ class Servers {
 
   async untilOn(name: string, ids: string): Promise<void> {
     const has = (id: NodeId) => this.cluster.node(id).groupNames.includes(name);
-    const isThere = () => [...this.up].every((id) => has(id) === ids.includes(id)) && this.carriers(name) === ids;
+    const isThere = () => [...this.up].every((id) => has(id) === ids.includes(id)) && this.hosts(name) === ids;
     await this.cluster.until(`${name} is on ${ids}`, () => isThere() && this.voters(name) === ids);
   }
 
@@ -131,10 +131,10 @@ test('a group is on all servers, unless it is given a number of them or their na
   await servers.cluster.result(servers.any.groups.add('everywhere'));
   const names = [...(await servers.add(4)), ...(await servers.add(1, ['a', 'd', 'e'])), 'everywhere'];
   assert.deepEqual(
-    names.map((name) => servers.carriers(name)),
+    names.map((name) => servers.hosts(name)),
     ['abc', 'def', 'abc', 'def', 'ade', 'abcdef'],
   );
-  assert.match(await servers.cluster.result(servers.any.carriers.find('g2')), /^[def]$/);
+  assert.match(await servers.cluster.result(servers.any.hosts.find('g2')), /^[def]$/);
   assert.match(await servers.refusal(servers.any.groups.add('large', { members: 7 })), /only 6 of the servers/);
   await servers.move('everywhere', 'bef');
   await servers.cluster.result(servers.any.groups.place('everywhere', null));
@@ -157,7 +157,7 @@ test('the members of a group are changed on their own, and two changes at the sa
   assert.equal(servers.any.main.members.list().members.length, 6);
 });
 
-test('a lost server keeps its places for ten minutes, and then loses them a few at a time', async () => {
+test('a lost server keeps its groups for ten minutes, and then loses them a few at a time', async () => {
   const servers = await Servers.start('def');
   const names = await servers.add(2 * MOVES_MAX, ['a', 'd', 'e']);
   const before = servers.listed;
@@ -182,7 +182,7 @@ test('a server that was down while a group left all its servers finds that out',
   await servers.move('g0', 'def');
   servers.cluster.isLost = ({ to, group }) => to === 'c' && group !== 'main';
   await servers.restart('c');
-  assert.equal(servers.carriers('g0'), 'def');
+  assert.equal(servers.hosts('g0'), 'def');
   servers.cluster.isLost = () => false;
   await servers.untilOn('g0', 'def');
 });
@@ -239,7 +239,7 @@ for (const [others, old, apartMs] of [
     const servers = await Servers.start(others);
     const names = await servers.add(6);
     await servers.join('xyz');
-    for (const name of names) assert.match(servers.carriers(name), /xyz$/);
+    for (const name of names) assert.match(servers.hosts(name), /xyz$/);
     await servers.stop(old, apartMs);
     for (const name of names) await servers.write(name);
     const isWhole = (name: string) => [...servers.voters(name)].filter((id) => servers.up.has(id)).length === 3;
@@ -274,12 +274,12 @@ test('new servers get their share of the groups, and give up their other copies'
   await servers.join('def');
   await servers.cluster.run(2 * STANDS_BY_FOR * LOST_MS);
   assert.deepEqual(
-    names.map((name) => servers.carriers(name)),
+    names.map((name) => servers.hosts(name)),
     ['abc', 'def', 'def', 'def', 'abc', 'abc'],
   );
 });
 
-test('a group only gets a place on a server that has its machines in the versions that it uses', async () => {
+test('a group is only placed on a server that has its machines in the versions that it uses', async () => {
   const versions: Record<NodeId, number> = { a: 2, b: 2, c: 2, e: 1, f: 2 };
   const servers = await Servers.start('def', { machines: (id) => (id === 'd' ? [] : [counter(versions[id] ?? 0)]) });
   await servers.add(1, ['a', 'b', 'c']);
