@@ -45,10 +45,10 @@ async function count(): Promise<void> {
   const { list, root } = parseOptions(USAGE, { list: { type: 'boolean' }, root: { type: 'string', default: ROOT } });
   const processes = new Processes();
   const urls = (await freePorts(IDS.length)).map((port) => `http://127.0.0.1:${port}`);
-  const servers = IDS.map((id, place) => {
+  const servers = IDS.map((id, index) => {
     const env = {
       PAXMESH_NODE: id,
-      PAXMESH_LISTEN: urls[place]?.slice('http://'.length),
+      PAXMESH_LISTEN: urls[index]?.slice('http://'.length),
       PAXMESH_MEMBERS: IDS.map((each, at) => `${each}=${urls[at]}`).join(),
       PAXMESH_STORE: `embedded:${join(processes.directory, id)}`,
       PAXMESH_LOG_LEVEL: 'error',
@@ -69,12 +69,12 @@ async function count(): Promise<void> {
     await pause(SETTLE_MS);
   };
   for (let request = 0; request < WARM_UP_REQUESTS; request++) await post();
-  for (const [role, place] of [['master', master] as const, ['voter', (master + 1) % IDS.length] as const]) {
+  for (const [role, index] of [['master', master] as const, ['voter', (master + 1) % IDS.length] as const]) {
     const runs: (readonly Called[])[] = [];
     while (runs.length < REQUESTS) {
-      await take(servers[place] as ChildProcess, root);
+      await take(servers[index] as ChildProcess, root);
       await post();
-      runs.push(await take(servers[place] as ChildProcess, root));
+      runs.push(await take(servers[index] as ChildProcess, root));
     }
     const [fewest = []] = runs.sort((one, other) => callsOf(one) - callsOf(other));
     if (list && role === 'master') for (const { file, name, calls } of fewest) print(`${calls}\t${file}\t${name}`);

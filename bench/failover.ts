@@ -23,7 +23,7 @@ async function measure(signal: NodeJS.Signals): Promise<number> {
   const processes = new Processes();
   try {
     const cluster = await startPaxmesh(processes, 'embedded');
-    const survivors = cluster.urls.filter((_, place) => place !== cluster.leader);
+    const survivors = cluster.urls.filter((_, index) => index !== cluster.leader);
     const acks: number[] = [];
     const end = performance.now() + BEFORE_MS + AFTER_MS;
     const clients = Array.from({ length: CLIENTS }, async (_, client) => {

@@ -29,8 +29,8 @@ export async function load(options: LoadOptions): Promise<LoadResult> {
   const start = performance.now();
   const end = start + options.durationMs;
   await Promise.all(
-    Array.from({ length: options.connections }, (_, place) => {
-      const target = options.targets[place % options.targets.length];
+    Array.from({ length: options.connections }, (_, index) => {
+      const target = options.targets[index % options.targets.length];
       if (target === undefined) throw new RangeError('no target');
       return drive(
         target,

@@ -64,10 +64,10 @@ async function compare(rate: number): Promise<void> {
     for (const { latencies } of shops) latencies.length = 0;
     await send(MEASURED_S * rate);
     const commitsAfter = await Promise.all(shops.map(commitsOf));
-    for (const [place, { name, processes: all, latencies }] of shops.entries()) {
-      const ms = (cpuMs(all) - (before[place] ?? 0)) / latencies.length;
+    for (const [index, { name, processes: all, latencies }] of shops.entries()) {
+      const ms = (cpuMs(all) - (before[index] ?? 0)) / latencies.length;
       const median = latencies.sort((a, b) => a - b)[latencies.length >> 1];
-      const commits = ((commitsAfter[place] ?? 0) - (commitsBefore[place] ?? 0)) / latencies.length;
+      const commits = ((commitsAfter[index] ?? 0) - (commitsBefore[index] ?? 0)) / latencies.length;
       const cost = `${ms.toFixed(1)} ms of processor time an order, answered in ${median?.toFixed(1)} ms`;
       print(`${name.padEnd(16)} ${cost}${commits === 0 ? '' : `, ${commits.toFixed(2)} commits`}`);
     }
@@ -88,9 +88,9 @@ async function startShop(
   servers: readonly ChildProcess[] = [],
 ): Promise<Shop> {
   const ports = await freePorts(IDS.length);
-  const members = IDS.map((id, place) => `${id}=http://127.0.0.1:${ports[place]}`).join();
-  const shops = IDS.map((id, place) => {
-    const child = fork(fileURLToPath(import.meta.url), [name, storeOf(id), id, members, String(ports[place])]);
+  const members = IDS.map((id, index) => `${id}=http://127.0.0.1:${ports[index]}`).join();
+  const shops = IDS.map((id, index) => {
+    const child = fork(fileURLToPath(import.meta.url), [name, storeOf(id), id, members, String(ports[index])]);
     processes.add(child);
     return child;
   });
@@ -107,10 +107,10 @@ async function order({ name, urls, latencies }: Shop, number: number): Promise<v
 }
 
 /** One server of a shop. */
-async function serve([kind, place = '', node = '', members = '', port = '']: readonly string[]): Promise<void> {
+async function serve([kind, location = '', node = '', members = '', port = '']: readonly string[]): Promise<void> {
   const app = Fastify();
-  if (kind !== 'Redis') await app.register(paxmesh, { node, members, store: `embedded:${place}` });
-  const store = kind === 'Redis' ? inRedis(place) : kind === 'one transaction' ? inTransaction(app) : inKeys(app);
+  if (kind !== 'Redis') await app.register(paxmesh, { node, members, store: `embedded:${location}` });
+  const store = kind === 'Redis' ? inRedis(location) : kind === 'one transaction' ? inTransaction(app) : inKeys(app);
   app.post<{ Params: { number: string } }>('/orders/:number', async ({ params }) => {
     const number = Number(params.number);
     await store.order(number);

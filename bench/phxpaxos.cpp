@@ -71,15 +71,15 @@ void Measure(phxpaxos::Node* node, int callers, int batch, int per_second, doubl
   fflush(stdout);
 }
 
-int Run(int place, const std::string& directory, int first_port) {
+int Run(int index, const std::string& directory, int first_port) {
   const auto start = Clock::now();
   Discard machine;
   phxpaxos::Options options;
-  options.sLogStoragePath = directory + "/" + std::to_string(place);
+  options.sLogStoragePath = directory + "/" + std::to_string(index);
   mkdir(options.sLogStoragePath.c_str(), 0755);
   options.bUseBatchPropose = true;
   for (int i = 0; i < kNodes; i++) options.vecNodeInfoList.emplace_back("127.0.0.1", first_port + i);
-  options.oMyNode = options.vecNodeInfoList[place];
+  options.oMyNode = options.vecNodeInfoList[index];
   phxpaxos::GroupSMInfo group;
   group.iGroupIdx = kGroup;
   group.vecSMList.push_back(&machine);
@@ -87,7 +87,7 @@ int Run(int place, const std::string& directory, int first_port) {
   options.vecGroupSMInfoList.push_back(group);
   phxpaxos::Node* node = nullptr;
   if (const int error = phxpaxos::Node::RunNode(options, node)) {
-    fprintf(stderr, "node %d does not start: %d\n", place, error);
+    fprintf(stderr, "node %d does not start: %d\n", index, error);
     return 1;
   }
   while (!node->IsIMMaster(kGroup)) usleep(1000);
@@ -104,12 +104,12 @@ int Run(int place, const std::string& directory, int first_port) {
 int main(int argc, char** argv) {
   if (argc != 3) return 2;
   pid_t nodes[kNodes];
-  for (int place = 0; place < kNodes; place++) {
-    nodes[place] = fork();
-    if (nodes[place] > 0) continue;
+  for (int index = 0; index < kNodes; index++) {
+    nodes[index] = fork();
+    if (nodes[index] > 0) continue;
     // Otherwise, a node without a majority would look for a master forever after the parent was killed.
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    _exit(Run(place, argv[1], atoi(argv[2])));
+    _exit(Run(index, argv[1], atoi(argv[2])));
   }
   // Only the master ends by itself.
   wait(nullptr);

@@ -144,7 +144,7 @@ async function paxmesh(name: string, root: string): Promise<Build> {
   const ports = (await freePorts(3)).join();
   const file = join(root, 'dist/bench/phxpaxos-node.js');
   const directory = mkdtempSync(join(processes.directory, 'cluster-'));
-  const children = [0, 1, 2].map((place) => fork(file, [String(place), ports, directory]));
+  const children = [0, 1, 2].map((index) => fork(file, [String(index), ports, directory]));
   for (const child of children) processes.add(child);
   const answers = await Promise.all(children.map(async (child) => (await once(child, 'message'))[0] as boolean));
   const master = children[answers.indexOf(true)] as ChildProcess;

@@ -4,7 +4,7 @@ import { print } from '../scripts/program.js';
 import type { GroupApi } from '../src/engine/api.js';
 import { Cluster } from '../test/sim/cluster.js';
 
-const NAMES = Array.from({ length: 12 }, (_, place) => `g${place + 1}`);
+const NAMES = Array.from({ length: 12 }, (_, index) => `g${index + 1}`);
 /** Each has one commit in each group. */
 const ROUNDS = 400;
 const VALUE = { machine: 'log', encoding: 'utf8', bytes: Buffer.alloc(100, 'x') } as const;

@@ -39,19 +39,19 @@ async function compare(processes: Processes, servers: number, members: number | 
     });
     if (!answer.ok) throw new Error(await answer.text());
   }
-  const ways: Record<string, (group: GroupStatus, place: number) => URL | undefined> = {
+  const ways: Record<string, (group: GroupStatus, index: number) => URL | undefined> = {
     'the master': ({ master }) => new URL(master.url ?? ''),
-    'a server without it': (group, place) => {
+    'a server without it': (group, index) => {
       const others = urls.filter(({ origin }) => group.members.every(({ url }) => url !== origin));
-      return others[place % others.length];
+      return others[index % others.length];
     },
   };
   for (const [way, targetOf] of Object.entries(ways).slice(0, members === undefined || servers === 3 ? 1 : 2)) {
     const write = async (ms: number): Promise<number> => {
       const now = (await (await fetch(new URL('/v1/groups', urls[0]))).json()) as { groups: readonly GroupStatus[] };
-      const loads = now.groups.slice(1).map((group, place) => {
+      const loads = now.groups.slice(1).map((group, index) => {
         const request = { path: `/v1/groups/${group.group}/proposals`, headers: JSON_TYPE, body: VALUE, status: 201 };
-        return load({ ...request, targets: [targetOf(group, place) as URL], connections: 1, durationMs: ms });
+        return load({ ...request, targets: [targetOf(group, index) as URL], connections: 1, durationMs: ms });
       });
       return (await Promise.all(loads)).reduce((sum, { count }) => sum + count, 0);
     };

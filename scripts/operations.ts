@@ -29,5 +29,5 @@ function dashboardRules(): object[] {
   const text = readFileSync(join(DEPLOY, 'monitoring/grafana-dashboard.json'), 'utf8');
   const { panels } = JSON.parse(text) as { panels: readonly { targets: readonly { expr: string }[] }[] };
   const queries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr));
-  return queries.map((expr, place) => ({ record: `query_${place}`, expr: expr.replaceAll('$__rate_interval', '1m') }));
+  return queries.map((expr, index) => ({ record: `query_${index}`, expr: expr.replaceAll('$__rate_interval', '1m') }));
 }

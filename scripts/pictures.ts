@@ -15,10 +15,10 @@ const [WIDTH, HEIGHT] = [920, 615];
 
 const data = await mkdtemp(join(tmpdir(), 'paxmesh-pictures-'));
 const first = await freePorts(3);
-const members = ['a', 'b', 'c'].map((id, place) => ({ id, url: `http://127.0.0.1:${first + place}` }));
+const members = ['a', 'b', 'c'].map((id, index) => ({ id, url: `http://127.0.0.1:${first + index}` }));
 const nodes = await Promise.all(
-  members.map(({ id }, place) => {
-    const server = createServer().listen(first + place, '127.0.0.1');
+  members.map(({ id }, index) => {
+    const server = createServer().listen(first + index, '127.0.0.1');
     return attach(server, { node: id, members, store: `embedded:${join(data, id)}`, dashboard: true, insecure: true });
   }),
 );

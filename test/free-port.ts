@@ -19,7 +19,7 @@ export async function freePorts(count: number): Promise<number> {
     if (next + count > RANGE_PORTS) next = 1;
     const first = from + next;
     next += count;
-    const ports = Array.from({ length: count }, (_, place) => first + place);
+    const ports = Array.from({ length: count }, (_, index) => first + index);
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return first;
   }
   throw new Error(`no ${count} free ports in a row`);

@@ -12,10 +12,10 @@ export interface ChartProps {
 const dark = matchMedia('(prefers-color-scheme: dark)');
 
 export function Chart({ label, data, options }: ChartProps) {
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const chart = useRef<uPlot | null>(null);
   useEffect(() => {
-    const { current: element } = place;
+    const { current: element } = container;
     if (element === null) return;
     const size = () => ({ width: element.clientWidth, height: element.clientHeight });
     const build = (): void => {
@@ -36,7 +36,7 @@ export function Chart({ label, data, options }: ChartProps) {
     };
   }, []);
   useEffect(() => chart.current?.setData(data), [data]);
-  return <div ref={place} class="chart" role="img" aria-label={label} />;
+  return <div ref={container} class="chart" role="img" aria-label={label} />;
 }
 
 export const FONT = '11px Inter, system-ui, sans-serif';

@@ -1,5 +1,5 @@
 // Starts the API reference at /docs. The page must load the library `Scalar` first.
-declare const Scalar: { createApiReference(place: string, settings: object): void };
+declare const Scalar: { createApiReference(selector: string, settings: object): void };
 
 /** Requests go to the server of this page: a node, an app that embeds one, or `paxmesh dev`. */
 const base = new URL('.', location.href).href.replace(/\/$/, '');

@@ -50,8 +50,8 @@ export function Ring() {
     <figure class="panel ring" aria-label={describe(nodes)}>
       <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="none">
         <g class="links">
-          {nodes.flatMap((one, place) =>
-            nodes.slice(place + 1).map((other) => <Link key={one.id + other.id} {...{ one, other }} />),
+          {nodes.flatMap((one, index) =>
+            nodes.slice(index + 1).map((other) => <Link key={one.id + other.id} {...{ one, other }} />),
           )}
         </g>
         <g ref={layer} />
@@ -84,15 +84,15 @@ function Caption() {
 }
 
 function Link({ one, other }: { readonly one: ClusterNode; readonly other: ClusterNode }) {
-  const from = placeOf(one.id);
-  const to = placeOf(other.id);
+  const from = pointOf(one.id);
+  const to = pointOf(other.id);
   const peer = reportOf(one.groups)?.peers.find(({ id }) => id === other.id);
   const isUp = one.reachable && other.reachable && peer?.connected !== false;
   return <line x1={from.x} y1={from.y} x2={to.x} y2={to.y} class={isUp ? '' : 'broken'} />;
 }
 
 function RingNode({ node }: { readonly node: ClusterNode }) {
-  const { x, y } = placeOf(node.id);
+  const { x, y } = pointOf(node.id);
   const { value: lease } = master;
   const isMaster = lease?.node === node.id;
   const left = isMaster && lease !== null ? (100 * (lease.expiresInMs ?? 0)) / lease.leaseMs : 0;
@@ -132,15 +132,15 @@ function labelOf(id: string): string {
   if (id.length <= LABEL_CHARS) return id;
   const words = (text: string): string[] => text.match(/\d+|[a-z]+/g) ?? [];
   const ids = (cluster.value?.nodes ?? []).map((node) => words(node.id));
-  const own = words(id).filter((word, place) => ids.some((other) => other[place] !== word));
+  const own = words(id).filter((word, index) => ids.some((other) => other[index] !== word));
   const label = own.join('-') || id;
   return label.length <= LABEL_CHARS ? label : `${label.slice(0, LABEL_CHARS - 1)}…`;
 }
 
-function placeOf(id: string): Point {
+function pointOf(id: string): Point {
   const nodes = groupHosts.value;
-  const place = nodes.findIndex((node) => node.id === id);
-  const angle = (2 * Math.PI * place) / Math.max(1, nodes.length) - Math.PI / 2;
+  const index = nodes.findIndex((node) => node.id === id);
+  const angle = (2 * Math.PI * index) / Math.max(1, nodes.length) - Math.PI / 2;
   // A triangle reaches further above its centre than below it.
   const centre = nodes.length === 3 ? 190 : HEIGHT / 2;
   return { x: WIDTH / 2 + 140 * Math.cos(angle), y: centre + 112 * Math.sin(angle) };
@@ -172,8 +172,8 @@ const isStill = matchMedia('(prefers-reduced-motion: reduce)');
 /** `share` is the part of the way after which the message disappears. */
 function fly(layer: SVGGElement, tone: string, from: string, to: string, delay: number, share: number): void {
   if (isStill.matches) return;
-  const start = placeOf(from);
-  const end = placeOf(to);
+  const start = pointOf(from);
+  const end = pointOf(to);
   const x = start.x + (end.x - start.x) * share;
   const y = start.y + (end.y - start.y) * share;
   const frames = [
@@ -184,7 +184,7 @@ function fly(layer: SVGGElement, tone: string, from: string, to: string, delay: 
 }
 
 function flash(layer: SVGGElement, node: string, delay: number): void {
-  const { x, y } = placeOf(node);
+  const { x, y } = pointOf(node);
   const frames = [
     { transform: `translate(${x}px, ${y}px) scale(1)`, opacity: 0.5 },
     { transform: `translate(${x}px, ${y}px) scale(1.35)`, opacity: 0 },

@@ -152,8 +152,8 @@ function* memberScan(
  */
 function isQuoted(text: Buffer, start: number, end: number, name: string): boolean {
   if (name.length !== end - start - 2) return false;
-  for (let place = 0; place < name.length; place++) {
-    if (text[start + 1 + place] !== name.charCodeAt(place)) return false;
+  for (let offset = 0; offset < name.length; offset++) {
+    if (text[start + 1 + offset] !== name.charCodeAt(offset)) return false;
   }
   return true;
 }
@@ -186,7 +186,7 @@ export function parseScalar(text: Buffer, { start, end }: Slice): unknown {
   return text[start] === QUOTE && !scalar.includes('\\') ? scalar.slice(1, -1) : JSON.parse(scalar);
 }
 
-/** Returns the start of the next item or member, or the place of `close` after the last one. */
+/** Returns the start of the next item or member, or the offset of `close` after the last one. */
 function nextItem(text: Uint8Array, at: number, close: number): number {
   const position = skipBlanks(text, at);
   if (text[position] === close) return position;
@@ -333,7 +333,7 @@ function nameEnd(text: Uint8Array, at: number): number {
   return afterQuote(text, end);
 }
 
-/** Returns where the string ends whose characters continue at `at`, or the first place from `until` on that is not within an escape. */
+/** Returns where the string ends whose characters continue at `at`, or the first offset from `until` on that is not within an escape. */
 function partEnd(text: Uint8Array, at: number, until: number): number {
   let position = plainEnd(text, at, until);
   while (position < until && text[position] === BACKSLASH) {
@@ -347,7 +347,7 @@ function afterQuote(text: Uint8Array, at: number): number {
   return at + 1;
 }
 
-/** Returns the first place from `at` on that has no plain character of a string. Short, because a value may have millions of them. */
+/** Returns the first offset from `at` on that has no plain character of a string. Short, because a value may have millions of them. */
 function plainEnd(text: Uint8Array, at: number, until: number): number {
   const end = Math.min(text.length, until);
   let position = at;

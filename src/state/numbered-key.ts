@@ -13,8 +13,8 @@ export function numberedKey(key: string): NumberedKey | null {
   const digits = key.length - slash - 1;
   if (slash < 1 || digits === 0 || (digits > 1 && key.charCodeAt(slash + 1) === ZERO)) return null;
   let number = 0;
-  for (let place = slash + 1; place < key.length; place++) {
-    const digit = key.charCodeAt(place) - ZERO;
+  for (let index = slash + 1; index < key.length; index++) {
+    const digit = key.charCodeAt(index) - ZERO;
     if (digit < 0 || digit > 9) return null;
     number = number * 10 + digit;
   }

@@ -21,7 +21,7 @@ const ANSWER_CHARACTERS_MAX = 4 * 1024 * 1024;
 /** The last instance that each database needs, by machine. */
 export type DatabaseInstances = Readonly<Record<string, InstanceId>>;
 
-type Place = Pick<ApplyContext, 'instance' | 'index'>;
+type LogPosition = Pick<ApplyContext, 'instance' | 'index'>;
 
 export class OwnDatabases {
   /** The names of these machines. */
@@ -92,12 +92,12 @@ export class OwnDatabases {
   }
 
   /** Called when a machine has run a command. Keeps the answer, because the request may be repeated. */
-  ran(machine: string, { instance, index }: Place, answer: FinalOutcome): void {
+  ran(machine: string, { instance, index }: LogPosition, answer: FinalOutcome): void {
     // Without `commit`, a machine need not store anything for a command that changes nothing.
     if (answer.applied && answer.isRead !== true) this.#given.set(machine, instance);
-    const place = `${instance}.${index}`;
+    const position = `${instance}.${index}`;
     const text = textOf(answer);
-    this.#answers.set(place, text);
+    this.#answers.set(position, text);
     this.#characters += text.length;
     for (const [oldest, { length }] of this.#answers) {
       if (this.#characters <= ANSWER_CHARACTERS_MAX) break;
@@ -107,7 +107,7 @@ export class OwnDatabases {
   }
 
   /** Returns undefined if only the database knows it. */
-  answerAt({ instance, index }: Place): CommandOutcome | undefined {
+  answerAt({ instance, index }: LogPosition): CommandOutcome | undefined {
     const text = this.#answers.get(`${instance}.${index}`);
     return text === undefined ? undefined : (JSON.parse(text) as CommandOutcome);
   }

@@ -16,7 +16,7 @@ export interface StoreOptions {
   readonly timeoutMs?: number;
   /** False for a restore, which would otherwise write every byte twice, first as a zero. */
   readonly preallocates?: boolean;
-  /** Takes the place of the disk that the setting names. */
+  /** Replaces the disk that the setting names. */
   readonly disk?: Disk | undefined;
 }
 

@@ -210,10 +210,10 @@ class Trial {
       await this.#prepare();
       const restored = await paxmesh(['restore', file], { env: this.#cluster.node('a').settings });
       assert.equal(restored.status, 0, restored.stderr);
-      for (const [place, history] of this.#histories.entries()) {
+      for (const [index, history] of this.#histories.entries()) {
         const instanceId = groups.find(({ group }) => group === history.group)?.instanceId ?? -1;
         assert.ok(
-          instanceId >= (lasts[place] ?? 0),
+          instanceId >= (lasts[index] ?? 0),
           `the backup of ${history.group} lacks values from before it began`,
         );
         history.restored(instanceId);

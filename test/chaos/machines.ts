@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { watched } from '../children.js';
-import type { Network, Place } from '../cluster/network.js';
+import type { Network, NodeAddress } from '../cluster/network.js';
 import type { Link, Packets } from './router.js';
 
 /** Jumbo frames, as in most data centers. */
@@ -58,11 +58,11 @@ export class Machines implements Network {
 
   static async start(ids: readonly string[]): Promise<Machines> {
     const machines: Machine[] = [];
-    for (const place of ids.keys()) machines.push(await startMachine(`${SUBNET}.${place + 1}`));
+    for (const index of ids.keys()) machines.push(await startMachine(`${SUBNET}.${index + 1}`));
     return new Machines(ids, machines);
   }
 
-  async place(id: string): Promise<Place> {
+  async allocate(id: string): Promise<NodeAddress> {
     const machine = this.#machines[this.#ids.indexOf(id)];
     if (machine === undefined) throw new RangeError(`no machine ${id}`);
     const listen = `${machine.address}:${PORT}`;

@@ -35,7 +35,7 @@ const values = parseOptions(USAGE, {
 });
 const thinkMs = parseCount('think-ms', values['think-ms']);
 const random = new Random(parseCount('seed', values.seed));
-const names = Array.from({ length: parseCount('groups', values.groups) }, (_, place) => `g${place + 1}`);
+const names = Array.from({ length: parseCount('groups', values.groups) }, (_, index) => `g${index + 1}`);
 const cluster = await Cluster.start();
 /** The addresses of the servers that belong to the cluster now. The clients see each change. */
 const urls = [...cluster.urls];
@@ -108,8 +108,8 @@ async function run(): Promise<void> {
   isOver = true;
   await Promise.all(loads.flat().map((load) => load.finish()));
   const counted = await counters;
-  for (const [place, group] of names.entries()) {
-    await verify(group, loads[place] ?? [], counted[place] as Counted);
+  for (const [index, group] of names.entries()) {
+    await verify(group, loads[index] ?? [], counted[index] as Counted);
   }
   const calls = (outcome: 'acknowledged' | 'none' | 'unknown') =>
     loads.flat().flatMap((load) => load.withOutcome(outcome)).length;
@@ -125,11 +125,11 @@ async function verify(group: string, loads: readonly Load[], { acknowledged, unk
   const sum = (await kv.get<number>('counter')) ?? 0;
   const isRight = sum >= acknowledged && sum <= acknowledged + unknown;
   assert.ok(isRight, `${group} has counted ${sum}, after ${acknowledged} acknowledged and ${unknown} unknown`);
-  const places = await placesIn(group);
+  const positions = await positionsIn(group);
   for (const { value, outcome } of loads.flatMap(({ calls }) => calls)) {
     const expected = outcome.type === 'acknowledged' ? `${outcome.instanceId}.${outcome.index}` : undefined;
     if (outcome.type !== 'unknown')
-      assert.equal(places.get(value), expected, `${group}: ${value} ${JSON.stringify(outcome)}`);
+      assert.equal(positions.get(value), expected, `${group}: ${value} ${JSON.stringify(outcome)}`);
   }
   // The checksum of an instance covers the whole log before it.
   await eventually(`the members of ${group} have the same log`, async () => {
@@ -146,24 +146,24 @@ async function verify(group: string, loads: readonly Load[], { acknowledged, unk
 }
 
 /** Returns where each value is in the log. The retention covers the whole run, so the values must have moved with their group. */
-async function placesIn(group: string): Promise<ReadonlyMap<string, string>> {
+async function positionsIn(group: string): Promise<ReadonlyMap<string, string>> {
   type Page = Pick<InstancePage, 'next' | 'lastChosen'> & {
     readonly items: readonly { instanceId: number; values: readonly { index: number; value: unknown }[] }[];
   };
-  const places = new Map<string, string>();
+  const positions = new Map<string, string>();
   for (let from = 0, isAtEnd = false; !isAtEnd; ) {
     const answer = await fetch(`${anyOf(urls)}/v1/groups/${group}/instances?machines=log&limit=1000&from=${from}`);
     assert.equal(answer.status, 200, `${group} cannot be read from ${from} on`);
     const { items, next, lastChosen } = (await answer.json()) as Page;
     for (const { instanceId, values } of items) {
       for (const { index, value } of values) {
-        assert.ok(!places.has(JSON.stringify(value)), `${group} has ${JSON.stringify(value)} twice`);
-        places.set(JSON.stringify(value), `${instanceId}.${index}`);
+        assert.ok(!positions.has(JSON.stringify(value)), `${group} has ${JSON.stringify(value)} twice`);
+        positions.set(JSON.stringify(value), `${instanceId}.${index}`);
       }
     }
     [from, isAtEnd] = [next, next > lastChosen];
   }
-  return places;
+  return positions;
 }
 
 /** Adds to a key with the client, which repeats each call until it knows the outcome, or its time is over. */
@@ -234,7 +234,7 @@ async function untilWell(): Promise<void> {
     };
     const whole = groups.filter(isWhole).map(({ group }) => group);
     ill = [
-      ...ids.filter((_, place) => !areReady[place]),
+      ...ids.filter((_, index) => !areReady[index]),
       ...['main', ...names].filter((name) => !whole.includes(name)),
     ];
     return ill.length === 0;

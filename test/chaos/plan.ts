@@ -50,7 +50,7 @@ export function* drawRounds(
   const random = new Random(seed);
   for (;;) {
     const count = 1 + random.below(FAULTS_MAX);
-    const faults = Array.from({ length: count }, (_, place) => drawFault(random, ids, kinds, place === count - 1));
+    const faults = Array.from({ length: count }, (_, index) => drawFault(random, ids, kinds, index === count - 1));
     // A cluster of three only survives the loss of one disk at a time.
     const lost = faults.find(({ kind }) => kind === 'lost disk');
     yield faults.map((fault) => (fault.kind === 'lost disk' && fault !== lost ? { ...fault, kind: 'kill' } : fault));

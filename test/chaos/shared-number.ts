@@ -123,7 +123,7 @@ export class NumberLoad {
   /** One client for each node. Every second client sends no idempotency key, so it cannot retry. */
   start(): void {
     this.#isStopping = false;
-    this.#running = Promise.all(this.#urls.map((_, place) => this.#run(place, place % 2 === 0)));
+    this.#running = Promise.all(this.#urls.map((_, index) => this.#run(index, index % 2 === 0)));
   }
 
   async stop(): Promise<void> {
@@ -167,9 +167,9 @@ export class NumberLoad {
     }
   }
 
-  async #run(place: number, retries: boolean): Promise<void> {
+  async #run(index: number, retries: boolean): Promise<void> {
     const name = `${process.pid}.${clients++}`;
-    for (let n = 0, at = place; !this.#isStopping; n++) {
+    for (let n = 0, at = index; !this.#isStopping; n++) {
       const sentAt = performance.now();
       const change = await this.#number.prepare(this.#url(at));
       const raised = change === null ? null : await this.#send(change, at, retries ? `${name}.${n}` : null);
@@ -195,7 +195,7 @@ export class NumberLoad {
     return { outcome: 'unknown' };
   }
 
-  #url(place: number): string {
-    return this.#urls[place % this.#urls.length] ?? '';
+  #url(index: number): string {
+    return this.#urls[index % this.#urls.length] ?? '';
   }
 }

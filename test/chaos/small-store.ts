@@ -15,28 +15,28 @@ export interface SmallStore {
   close(): Promise<void>;
 }
 
-/** `place`: a directory that doesn't exist yet. */
-export async function smallStore(kind: StoreKind, place: string, megabytes: number): Promise<SmallStore> {
-  mkdirSync(place);
-  return kind === 'redis' ? inRedis(place, megabytes) : inFiles(place, megabytes);
+/** `directory` must not exist yet. */
+export async function smallStore(kind: StoreKind, directory: string, megabytes: number): Promise<SmallStore> {
+  mkdirSync(directory);
+  return kind === 'redis' ? inRedis(directory, megabytes) : inFiles(directory, megabytes);
 }
 
-function inFiles(place: string, megabytes: number): SmallStore {
-  const [store, filler] = [join(place, 'store'), join(place, 'filler')];
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${megabytes}m`, 'tmpfs', place]);
+function inFiles(directory: string, megabytes: number): SmallStore {
+  const [store, filler] = [join(directory, 'store'), join(directory, 'filler')];
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${megabytes}m`, 'tmpfs', directory]);
   return {
     url: `embedded:${store}`,
     // The command fails when the disk is full.
     fill: async () => void spawnSync('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M']),
     makeRoom: async () => rmSync(filler, { force: true }),
     wipe: async () => rmSync(store, { recursive: true, force: true }),
-    close: async () => void execFileSync('umount', ['-l', place]),
+    close: async () => void execFileSync('umount', ['-l', directory]),
   };
 }
 
-async function inRedis(place: string, megabytes: number): Promise<SmallStore> {
+async function inRedis(directory: string, megabytes: number): Promise<SmallStore> {
   const settings = { maxmemory: `${megabytes}mb` };
-  const server = await RedisServer.start(settings, place);
+  const server = await RedisServer.start(settings, directory);
   return {
     url: server.url,
     fill: async () => void (await server.call('SETRANGE', 'filler', String(megabytes * 2 ** 20), 'x')),

@@ -26,10 +26,10 @@ export class Stores {
     const stores = new Stores();
     for (const id of ids) {
       const volume = hasVolumes ? new Volume(directory, id) : null;
-      const place = volume?.directory ?? join(directory, id);
-      mkdirSync(place, { recursive: true });
-      const server = kind === 'redis' ? await RedisServer.start({}, place) : null;
-      stores.#stores.set(id, { url: server?.url ?? `embedded:${join(place, 'store')}`, volume, server });
+      const storeDirectory = volume?.directory ?? join(directory, id);
+      mkdirSync(storeDirectory, { recursive: true });
+      const server = kind === 'redis' ? await RedisServer.start({}, storeDirectory) : null;
+      stores.#stores.set(id, { url: server?.url ?? `embedded:${join(storeDirectory, 'store')}`, volume, server });
     }
     return stores;
   }

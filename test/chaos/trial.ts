@@ -79,9 +79,9 @@ export class Trial {
     this.#stores = stores;
     this.cluster = cluster;
     this.#numbers = [SUM, REGISTER].map((number) => new NumberLoad(number, cluster.urls, options.thinkMs));
-    this.#followers = cluster.nodes.map(({ url }, place) => {
+    this.#followers = cluster.nodes.map(({ url }, index) => {
       const options = { url, everything: true };
-      return place === 0 ? new StreamFollower(options) : new SocketFollower(options);
+      return index === 0 ? new StreamFollower(options) : new SocketFollower(options);
     });
   }
 
@@ -257,7 +257,7 @@ export class Trial {
   #longestGap(from: number, until: number): number {
     const times = this.#numbers.flatMap(({ changes }) => changes.map(({ answeredAt }) => answeredAt));
     const inside = times.filter((time) => time > from && time < until).sort((a, b) => a - b);
-    return [...inside, until].reduce((gap, time, place) => Math.max(gap, time - (inside[place - 1] ?? from)), 0);
+    return [...inside, until].reduce((gap, time, index) => Math.max(gap, time - (inside[index - 1] ?? from)), 0);
   }
 }
 

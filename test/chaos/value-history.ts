@@ -9,19 +9,19 @@ const TIMEOUT_MS = 3000;
 /** A machine with other work can stall a node for minutes. */
 const ANSWER_MS = 240_000;
 
-interface Place {
+interface LogPosition {
   readonly instanceId: number;
   readonly index: number;
   readonly revision?: number;
 }
 
-interface Acknowledged extends Place {
+interface Acknowledged extends LogPosition {
   readonly digest: string;
   readonly stream: string | undefined;
   isCompared: boolean;
 }
 
-interface Shown extends Omit<Place, 'instanceId'> {
+interface Shown extends Omit<LogPosition, 'instanceId'> {
   readonly machine: string;
   readonly value: unknown;
   readonly applied?: false;
@@ -77,7 +77,7 @@ export class ValueHistory {
     const value = `${this.#count++} `.padEnd(this.#bytesMax * this.#random.next() ** 3, 'x');
     const path = stream === undefined ? 'proposals' : `streams/${stream}`;
     const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(value) };
-    const { status, body } = await this.#call<Place & { outcome: string }>(
+    const { status, body } = await this.#call<LogPosition & { outcome: string }>(
       url,
       `${path}?timeoutMs=${TIMEOUT_MS}`,
       request,
@@ -160,7 +160,7 @@ export class ValueHistory {
   async #compareStream(url: string, stream: string, kept: readonly Acknowledged[]): Promise<boolean> {
     const expected = new Map(kept.flatMap((value) => (value.stream === stream ? [[value.revision ?? 0, value]] : [])));
     for (let from = Math.min(...expected.keys()); expected.size > 0; ) {
-      type Page = { items: readonly (Place & Shown)[]; next: number };
+      type Page = { items: readonly (LogPosition & Shown)[]; next: number };
       const { status, body } = await this.#call<Page>(url, `streams/${stream}?from=${from}&limit=1000`);
       // The node may have trimmed what is beyond the retention since.
       if (status !== 200) return false;

@@ -14,9 +14,9 @@ test('a burst of calls is served while the master is killed, and each call has i
   const paxmesh = new Paxmesh({ urls: cluster.urls, timeoutMs: 120_000 });
 
   /** Makes all calls at once, and kills the master when the first one is answered. */
-  const burst = async <T>(call: (place: number) => Promise<T>): Promise<T[]> => {
+  const burst = async <T>(call: (index: number) => Promise<T>): Promise<T[]> => {
     const master = await cluster.master();
-    const calls = Array.from({ length: CALLS }, (_, place) => call(place));
+    const calls = Array.from({ length: CALLS }, (_, index) => call(index));
     await Promise.race(calls);
     await master.kill();
     const answers = await Promise.all(calls);
@@ -30,7 +30,7 @@ test('a burst of calls is served while the master is killed, and each call has i
   assert.equal(await paxmesh.kv.get('numbers'), CALLS);
 
   // A busy machine may stall for longer than a lock of ten seconds lives.
-  const locks = await burst<Lock>((place) => paxmesh.lock(`lock-${place}`, { ttlMs: 60_000 }));
+  const locks = await burst<Lock>((index) => paxmesh.lock(`lock-${index}`, { ttlMs: 60_000 }));
   assert.ok(locks.every((lock) => lock.isHeld));
   assert.equal(new Set(locks.map(({ fence }) => fence)).size, CALLS);
   await Promise.all(locks.map((lock) => lock.release()));

@@ -45,19 +45,19 @@ test('a page with many watches can write, and so can many tabs, with a token and
     await page.goto(origin);
     pages.push({ page });
     const program = `
-      const names = Array.from({ length: ${tab === 0 ? WATCHES : 1} }, (_, place) => place + '/');
+      const names = Array.from({ length: ${tab === 0 ? WATCHES : 1} }, (_, index) => index + '/');
       globalThis.mirrors = await Promise.all(names.map((name) => paxmesh.kv.mirror(name)));
       return paxmesh.kv.add('tabs', 1);`;
     assert.equal(await run({ page }, program), tab + 1);
   }
   const seen = `
-    while (!globalThis.mirrors.every((mirror, place) => mirror.get(place + '/a') !== globalThis.before)) {
+    while (!globalThis.mirrors.every((mirror, index) => mirror.get(index + '/a') !== globalThis.before)) {
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
     return String(globalThis.before = globalThis.mirrors.at(-1).get(globalThis.mirrors.length - 1 + '/a'));`;
   const [first] = pages as [Tab];
   const put = (text: string) =>
-    run(first, `await Promise.all(mirrors.map((_, place) => paxmesh.kv.put(place + '/a', ${JSON.stringify(text)})))`);
+    run(first, `await Promise.all(mirrors.map((_, index) => paxmesh.kv.put(index + '/a', ${JSON.stringify(text)})))`);
   await put(value);
   for (const page of pages) assert.equal(await run<string>(page, seen), value);
 

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { freePort } from '../free-port.js';
-import type { Network, Place } from './network.js';
+import type { Network, NodeAddress } from './network.js';
 
 const HELD_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -14,7 +14,7 @@ export class ChaosNetwork implements Network {
   readonly #sockets = new Set<Socket>();
 
   /** Starts a proxy in front of a free port. */
-  async place(id: string): Promise<Place> {
+  async allocate(id: string): Promise<NodeAddress> {
     const port = await freePort();
     const server = createServer({ allowHalfOpen: true }, (inner) => this.#join(inner, id, port));
     this.#servers.push(server);

@@ -23,8 +23,8 @@ before(async () => {
 after(() => cluster.close());
 
 /** Runs a command against a node, expects success and returns its output. */
-async function works(place: number, args: readonly string[], options: RunOptions = {}): Promise<string> {
-  const { status, stdout, stderr } = await paxmesh([...args, '--url', urls[place] ?? ''], options);
+async function works(nodeIndex: number, args: readonly string[], options: RunOptions = {}): Promise<string> {
+  const { status, stdout, stderr } = await paxmesh([...args, '--url', urls[nodeIndex] ?? ''], options);
   assert.equal(status, 0, stderr);
   assert.equal(stderr, '');
   return stdout;
@@ -39,30 +39,30 @@ async function fails(status: number, args: readonly string[], line: RegExp, opti
   return ran.stderr;
 }
 
-async function committed(place: number, args: readonly string[], options: RunOptions = {}): Promise<number> {
-  const { instanceId } = JSON.parse(await works(place, ['propose', '--json', ...args], options)) as {
+async function committed(nodeIndex: number, args: readonly string[], options: RunOptions = {}): Promise<number> {
+  const { instanceId } = JSON.parse(await works(nodeIndex, ['propose', '--json', ...args], options)) as {
     instanceId: number;
   };
   return instanceId;
 }
 
 /** Waits until the node has the instance, and returns its line without lease renewals, which may share any instance. */
-async function shown(place: number, instance: number): Promise<string> {
+async function shown(nodeIndex: number, instance: number): Promise<string> {
   await eventually('it is there', async () => {
-    const answer = await fetch(`${urls[place]}/v1/groups/main/instances/${instance}`);
+    const answer = await fetch(`${urls[nodeIndex]}/v1/groups/main/instances/${instance}`);
     await answer.arrayBuffer();
     return answer.ok;
   });
-  const line = await works(place, ['get', String(instance)]);
+  const line = await works(nodeIndex, ['get', String(instance)]);
   const [, head = '', values = ''] = /^(\d+ {2})(.*)\n$/.exec(line) ?? [];
   const own = values.split('  |  ').filter((value) => !value.startsWith('$master '));
   return `${head}${own.join('  |  ')}\n`;
 }
 
 /** Waits until the node lists this member, because a node checks changes against its own list. */
-async function lists(place: number, id: string): Promise<void> {
-  await eventually(`node ${place} knows of ${id}`, async () => {
-    const answer = await fetch(`${urls[place]}/v1/groups/main/members`);
+async function lists(nodeIndex: number, id: string): Promise<void> {
+  await eventually(`node ${nodeIndex} knows of ${id}`, async () => {
+    const answer = await fetch(`${urls[nodeIndex]}/v1/groups/main/members`);
     const { members } = (await answer.json()) as { members: { id: string }[] };
     return members.some((member) => member.id === id);
   });

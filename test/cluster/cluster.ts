@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '../free-port.js';
 import { ChaosNetwork } from './chaos-network.js';
-import type { Network, Place } from './network.js';
+import type { Network, NodeAddress } from './network.js';
 import { eventually, host, NodeProcess, READY_MS } from './node-process.js';
 
 export interface ClusterOptions {
@@ -49,13 +49,13 @@ export class Cluster {
     const network = options.network ?? (chaos ? (host?.network ?? new ChaosNetwork()) : null);
     const cluster = new Cluster(directory, [], network);
     try {
-      const places: (Place & { readonly id: string })[] = [];
+      const addresses: (NodeAddress & { readonly id: string })[] = [];
       for (let number = 0; number < count; number++) {
         const id = String.fromCharCode(97 + number);
-        places.push({ id, ...(await (network === null ? onLoopback() : network.place(id))) });
+        addresses.push({ id, ...(await (network === null ? onLoopback() : network.allocate(id))) });
       }
-      const members = places.map(({ id, url }) => `${id}=${url}`).join(',');
-      for (const { id, listen, url, wrapper = [] } of places) {
+      const members = addresses.map(({ id, url }) => `${id}=${url}`).join(',');
+      for (const { id, listen, url, wrapper = [] } of addresses) {
         const own = {
           PAXMESH_MEMBERS: members,
           PAXMESH_LISTEN: listen,
@@ -149,7 +149,7 @@ export class Cluster {
   }
 }
 
-async function onLoopback(): Promise<Place> {
+async function onLoopback(): Promise<NodeAddress> {
   const listen = `127.0.0.1:${await freePort()}`;
   return { listen, url: `http://${listen}` };
 }

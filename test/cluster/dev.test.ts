@@ -134,8 +134,8 @@ test('the printed commands work, a second start continues with the same data, an
   const { args, port } = await world();
   const first = keep(new Dev(args));
   await first.shows(/Ctrl-C stops everything/);
-  for (const [place, id] of ['a', 'b', 'c'].entries()) {
-    assert.match(first.text, new RegExp(`^ {2}${id} {2}up {6}http://127.0.0.1:${port + place} {3}pid \\d+$`, 'm'));
+  for (const [index, id] of ['a', 'b', 'c'].entries()) {
+    assert.match(first.text, new RegExp(`^ {2}${id} {2}up {6}http://127.0.0.1:${port + index} {3}pid \\d+$`, 'm'));
   }
   await first.shows(MASTER);
   assert.ok(!first.text.includes('\u001b'), 'plain text in a pipe');

@@ -31,7 +31,7 @@ export interface Filled {
 
 /** Starts three nodes with this much memory for their heaps. */
 export function startSmall(heapMegabytes: readonly number[]): Promise<Cluster> {
-  const options = new Map(['a', 'b', 'c'].map((id, place) => [id, `--max-old-space-size=${heapMegabytes[place]}`]));
+  const options = new Map(['a', 'b', 'c'].map((id, index) => [id, `--max-old-space-size=${heapMegabytes[index]}`]));
   return Cluster.start({
     env: { PAXMESH_MACHINES: join(import.meta.dirname, 'notes.js') },
     envOf: (id) => ({ NODE_OPTIONS: options.get(id) ?? '' }),
@@ -84,11 +84,11 @@ export async function fillMemory({ urls }: Cluster, forMs: number, stopsWhenFull
   const client = async (first: number): Promise<void> => {
     const paxmesh = new Paxmesh({ urls, timeoutMs: 5000 });
     for (let next = first; !isOver(); next += CALLS) {
-      const kindOf = (place: number) => names[(next + place) % names.length] as string;
-      await Promise.all(Array.from({ length: CALLS }, (_, place) => call(paxmesh, kindOf(place))));
+      const kindOf = (index: number) => names[(next + index) % names.length] as string;
+      await Promise.all(Array.from({ length: CALLS }, (_, index) => call(paxmesh, kindOf(index))));
     }
   };
-  await Promise.all(Array.from({ length: CLIENTS }, (_, place) => client(place)));
+  await Promise.all(Array.from({ length: CLIENTS }, (_, index) => client(index)));
   return { calls, isFull: full.size > 0 };
 }
 

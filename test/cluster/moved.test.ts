@@ -17,9 +17,9 @@ test('a cluster whose nodes all moved to new addresses at once comes back by its
   for (const url of cluster.urls) assert.equal((await post(url, '"before"', null)).type, 'acknowledged');
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   const ports = await Promise.all(cluster.nodes.map(() => freePort()));
-  const members = cluster.nodes.map(({ id }, place) => `${id}=http://127.0.0.1:${ports[place]}`).join(',');
-  for (const [place, node] of cluster.nodes.entries()) {
-    node.moveTo(ports[place] ?? 0, `http://127.0.0.1:${ports[place]}`);
+  const members = cluster.nodes.map(({ id }, index) => `${id}=http://127.0.0.1:${ports[index]}`).join(',');
+  for (const [index, node] of cluster.nodes.entries()) {
+    node.moveTo(ports[index] ?? 0, `http://127.0.0.1:${ports[index]}`);
     node.settings = { ...node.settings, PAXMESH_MEMBERS: members };
     node.start();
   }
@@ -36,8 +36,8 @@ test("nodes that restart with each other's addresses find each other, and the lo
   await cluster.killAll();
   const { urls } = cluster;
   // Their settings have the former addresses of the others.
-  for (const [place, node] of cluster.nodes.entries()) {
-    const url = urls[(place + 1) % urls.length] ?? '';
+  for (const [index, node] of cluster.nodes.entries()) {
+    const url = urls[(index + 1) % urls.length] ?? '';
     node.moveTo(Number(new URL(url).port), url);
     node.start();
   }

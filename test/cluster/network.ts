@@ -1,7 +1,7 @@
 // A network between the nodes of a test, in which each direction between two nodes can be cut.
 
 /** Addresses of a node. */
-export interface Place {
+export interface NodeAddress {
   /** Host and port that the node listens on. Clients can always reach it there. */
   readonly listen: string;
   /** URL under which the other nodes reach it. */
@@ -12,7 +12,7 @@ export interface Place {
 
 export interface Network {
   /** Returns an address for one more node. */
-  place(id: string): Promise<Place>;
+  allocate(id: string): Promise<NodeAddress>;
   /** Holds back everything that `from` sends to `to`, without an error for either of them. */
   stop(from: string, to: string): void;
   /** Ends all cuts. */

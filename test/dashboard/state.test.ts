@@ -135,7 +135,7 @@ describe('the State page', () => {
     await close();
   });
 
-  it('a value on the first page leads to its place in the log, also after a reload', async () => {
+  it('a value on the first page leads to its position in the log, also after a reload', async () => {
     for (const order of [41, 42, 43]) {
       const body = JSON.stringify({ order });
       await fetch(`${served.node.url}/v1/groups/main/proposals`, { method: 'POST', headers: JSON_BODY, body });

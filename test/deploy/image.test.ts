@@ -19,7 +19,7 @@ before(() => {
 
 test('three nodes start from the image in a read-only root as another user, and commit a value', async () => {
   const first = await freePorts(3);
-  const urls = ['a', 'b', 'c'].map((id, place) => [id, `http://127.0.0.1:${first + place}`] as const);
+  const urls = ['a', 'b', 'c'].map((id, index) => [id, `http://127.0.0.1:${first + index}`] as const);
   const PAXMESH_MEMBERS = urls.map((entry) => entry.join('=')).join();
   const children = urls.map(([id, url]) => {
     const settings = {

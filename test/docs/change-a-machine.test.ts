@@ -22,8 +22,8 @@ test('a machine is changed, rolled back and changed for good, as the page shows'
   context.after(() => cluster.close());
   mkdirSync(join(cluster.directory, 'node_modules'));
   symlinkSync(new URL('.', import.meta.resolve('#package.json')), join(cluster.directory, 'node_modules/paxmesh'));
-  const [old = '', changed = ''] = [pageOf('state-machines'), page].map((markdown, place) => {
-    const file = join(cluster.directory, `seats-${place + 1}.mjs`);
+  const [old = '', changed = ''] = [pageOf('state-machines'), page].map((markdown, index) => {
+    const file = join(cluster.directory, `seats-${index + 1}.mjs`);
     writeFileSync(file, blockOf(markdown, 'js'));
     return file;
   });

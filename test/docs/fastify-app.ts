@@ -12,16 +12,16 @@ import { examplesOf, outputPattern } from './shell-examples.js';
 
 const read = (file: string) => readFileSync(new URL(file, import.meta.resolve('#package.json')), 'utf8');
 
-/** `directory` is a place from which the program finds the packages that it imports. */
+/** The program's imports must resolve from `directory`. */
 export async function runFastifyApp(directory: string): Promise<void> {
   const port = await freePorts(3);
   const here = (text: string) => text.replaceAll(/:300([123])/g, (_, node) => `:${port + Number(node) - 1}`);
   const program = here(read('examples/fastify.js'));
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, 'fastify.mjs'), program);
-  const servers = ['a', 'b', 'c'].map((node, place) => {
+  const servers = ['a', 'b', 'c'].map((node, index) => {
     const options = { cwd: directory, env: cleanEnvironment(), stdio: 'inherit' } as const;
-    return watched(spawn(process.execPath, ['fastify.mjs', node, String(port + place)], options));
+    return watched(spawn(process.execPath, ['fastify.mjs', node, String(port + index)], options));
   });
   const ended = servers.map((server) => once(server, 'exit'));
   try {

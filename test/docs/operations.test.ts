@@ -88,9 +88,9 @@ test('the examples for operators print what the pages show', async () => {
   const shell = new Shell({ cwd: directory, env });
   const nodes = new Nodes(directory);
   try {
-    const members = ['a', 'b', 'c'].map((id, place) => `${id}=http://127.0.0.1:700${place + 1}`).join();
-    for (const [place, id] of ['a', 'b', 'c'].entries()) {
-      const command = `paxmesh serve --node ${id} --listen 127.0.0.1:700${place + 1} --store embedded:data/${id}`;
+    const members = ['a', 'b', 'c'].map((id, index) => `${id}=http://127.0.0.1:700${index + 1}`).join();
+    for (const [index, id] of ['a', 'b', 'c'].entries()) {
+      const command = `paxmesh serve --node ${id} --listen 127.0.0.1:700${index + 1} --store embedded:data/${id}`;
       await nodes.serve(onFreePorts(`${command} --members ${members}`));
     }
     await shell.run('paxmesh status --wait 2m && paxmesh master transfer a');

@@ -215,7 +215,7 @@ describe('the recipes', { concurrency: true }, () => {
     // A dead worker's job is locked for 30 seconds, and the others look for such jobs every 30 seconds.
     await eventually('all have arrived', () => received.includes(29), 90_000);
     // The customer may hear of the job twice that the dead worker had.
-    const first = received.filter((number, place) => received.indexOf(number) === place);
+    const first = received.filter((number, index) => received.indexOf(number) === index);
     assert.deepEqual([first, received.length <= 31], [[...Array(30).keys()], true]);
   });
 

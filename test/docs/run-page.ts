@@ -41,8 +41,8 @@ export async function runPage(document: string, options: Options = {}): Promise<
   const flags = machines ? ['--machines', join(directory, 'machines.mjs')] : [];
   const cluster = await startCluster(directory, env, [...dev, ...flags]);
   const cwd = options.hasPrograms ? projectWith(markdown) : ROOT;
-  const place = { cwd, env: { ...env, PAXMESH_URL: urlsOf(cluster) } };
-  const shell = new Shell(place);
+  const shellOptions = { cwd, env: { ...env, PAXMESH_URL: urlsOf(cluster) } };
+  const shell = new Shell(shellOptions);
   try {
     for (const example of examples) {
       const command = await onThisCluster(example.command, cluster);
@@ -50,7 +50,7 @@ export async function runPage(document: string, options: Options = {}): Promise<
       if (example.isInterrupted) await shell.runUntil(command, expected);
       else assert.match((await shell.run(command)).trim(), expected, `$ ${command}`);
     }
-    await options.afterwards?.(place);
+    await options.afterwards?.(shellOptions);
   } finally {
     shell.close();
     await cluster.stop();

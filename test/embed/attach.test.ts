@@ -155,11 +155,11 @@ test('a response closes when its client leaves before an earlier request was ans
 test('requests wait until the node has read its state', async () => {
   const answered: string[] = [];
   const port = await freePorts(2);
-  const members = ['a', 'b'].map((id, place) => `${id}=http://127.0.0.1:${port + place}`);
-  const start = async (place: number): Promise<AttachedNode> => {
+  const members = ['a', 'b'].map((id, index) => `${id}=http://127.0.0.1:${port + index}`);
+  const start = async (index: number): Promise<AttachedNode> => {
     const server = createServer(({ url = '' }, response) => response.end(answered.push(url) && 'shop'));
-    server.listen(port + place, '127.0.0.1');
-    const node = await attach(server, { ...ALONE, node: 'ab'[place], members });
+    server.listen(port + index, '127.0.0.1');
+    const node = await attach(server, { ...ALONE, node: 'ab'[index], members });
     afterThisTest(() => node.close());
     return node;
   };
@@ -213,11 +213,11 @@ test('https servers share their keys', async () => {
   await writeFile(tlsKey, NODE_KEY);
   await writeFile(tlsCa, AUTHORITY);
   const port = await freePorts(2);
-  const members = ['a', 'b'].map((id, place) => `${id}=https://127.0.0.1:${port + place}`);
-  const start = async (place: number): Promise<AttachedNode> => {
-    const server = createSecureServer({ cert: NODE_CERTIFICATE, key: NODE_KEY }).listen(port + place, '127.0.0.1');
+  const members = ['a', 'b'].map((id, index) => `${id}=https://127.0.0.1:${port + index}`);
+  const start = async (index: number): Promise<AttachedNode> => {
+    const server = createSecureServer({ cert: NODE_CERTIFICATE, key: NODE_KEY }).listen(port + index, '127.0.0.1');
     server.on('request', (_request, response) => response.end('shop'));
-    const node = await attach(server, { ...ALONE, node: 'ab'[place], members, tlsCert, tlsKey, tlsCa });
+    const node = await attach(server, { ...ALONE, node: 'ab'[index], members, tlsCert, tlsKey, tlsCa });
     afterThisTest(() => node.close());
     return node;
   };
@@ -254,15 +254,15 @@ test('a single server grows to three, which join with an option', async () => {
 
   const ports = [await freePort(), await freePort(), await freePort()];
   const [first, ...others] = ports.map((port) => `http://127.0.0.1:${port}`) as [string, string, string];
-  const start = async (place: number, options: PaxmeshOptions): Promise<AttachedNode> => {
-    const server = createServer().listen(ports[place], '127.0.0.1');
+  const start = async (index: number, options: PaxmeshOptions): Promise<AttachedNode> => {
+    const server = createServer().listen(ports[index], '127.0.0.1');
     const node = await attach(server, { store: `embedded:${folder}/${options.node}`, drainMs: 0, ...options });
     started.push(node);
     return node;
   };
   const a = await start(0, { node: 'a', members: [`a=${first}`] });
-  const joining = others.map((urlAdvertised, place) => {
-    return start(place + 1, { node: 'bc'[place], urlAdvertised, seeds: first, join: true });
+  const joining = others.map((urlAdvertised, index) => {
+    return start(index + 1, { node: 'bc'[index], urlAdvertised, seeds: first, join: true });
   });
   const nodes = [a, ...(await Promise.all(joining))];
   await Promise.all(nodes.map((node) => node.whenReady()));

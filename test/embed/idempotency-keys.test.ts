@@ -63,7 +63,7 @@ test('a repeated request gets the first answer, or is told that this one was too
     return [first, await call('POST', '/kv', body, { 'idempotency-key': key })] as const;
   };
   await call('PUT', '/kv/report', { text: 'r'.repeat(100_000) });
-  const puts = Array.from({ length: 1000 }, (_, place) => ({ put: { key: `page/${place}`, value: place } }));
+  const puts = Array.from({ length: 1000 }, (_, index) => ({ put: { key: `page/${index}`, value: index } }));
   const [written, again] = await twice(puts, 'pages');
   assert.deepEqual([again.status, again.replayed, again.json], [200, 'true', written.json]);
   const read = { get: { key: 'report' } };

@@ -38,7 +38,7 @@ class LoadBalancer {
 
   async #check(): Promise<void> {
     const answers = await Promise.all(this.#ports.map((port) => this.#send(port, 'GET', '/readyz')));
-    this.#healthy = this.#ports.filter((_, place) => answers[place]?.startsWith('200'));
+    this.#healthy = this.#ports.filter((_, index) => answers[index]?.startsWith('200'));
   }
 
   #send(port: number, method: string, path: string): Promise<string> {
@@ -68,14 +68,14 @@ interface Shop {
 test('no order fails while three servers restart one after the other, although each order takes seconds', async () => {
   const directory = scratchDirectory();
   const ports = [await freePort(), await freePort(), await freePort()];
-  const members = ports.map((port, place) => `${'abc'[place]}=http://127.0.0.1:${port}`);
+  const members = ports.map((port, index) => `${'abc'[index]}=http://127.0.0.1:${port}`);
   const order = async (node: EmbeddedNode): Promise<string> => {
     await pause(ORDER_MS);
     return String(await node.kv.add('orders', 1));
   };
-  const start = async (place: number): Promise<Shop> => {
-    const id = 'abc'[place] as string;
-    const port = ports[place] as number;
+  const start = async (index: number): Promise<Shop> => {
+    const id = 'abc'[index] as string;
+    const port = ports[index] as number;
     const options = { ...ALONE, node: id, members, store: `embedded:${join(directory, id)}`, drainMs: undefined };
     // Servers of both kinds can be in one cluster.
     if (id === 'b') {
@@ -104,10 +104,10 @@ test('no order fails while three servers restart one after the other, although e
       answers.set(answer, (answers.get(answer) ?? 0) + 1);
     }
   });
-  for (const place of [0, 1, 2]) {
-    await shops[place]?.close();
-    const shop = await start(place);
-    shops[place] = shop;
+  for (const index of [0, 1, 2]) {
+    await shops[index]?.close();
+    const shop = await start(index);
+    shops[index] = shop;
     await shop.node.whenReady();
   }
   isOver = true;

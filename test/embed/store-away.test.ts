@@ -11,7 +11,7 @@ import { host } from './hosts.js';
 const { after, before, test } = inWorld();
 const keep = keeper(after);
 const IDS = ['a', 'b', 'c'];
-const members = IDS.map((id, place) => `${id}=http://127.0.0.1:${3001 + place}`).join();
+const members = IDS.map((id, index) => `${id}=http://127.0.0.1:${3001 + index}`).join();
 let a: EmbeddedNode;
 let b: EmbeddedNode;
 
@@ -20,7 +20,7 @@ before(async () => {
   const options = { members, clusterSecret: 'the-secret-of-this-cluster' };
   const own = (node: string) => (node === 'a' ? { store: new SegmentStore(new CommitDisk(disk)) } : {});
   const apps = await Promise.all(IDS.map(async (node) => keep(await host({ node, ...options, ...own(node) }))));
-  await Promise.all(apps.map((app, place) => app.listen({ port: 3001 + place, host: '127.0.0.1' })));
+  await Promise.all(apps.map((app, index) => app.listen({ port: 3001 + index, host: '127.0.0.1' })));
   await Promise.all(apps.map((app) => app.paxmesh.whenReady()));
   [a, b] = apps.map((app) => app.paxmesh) as [EmbeddedNode, EmbeddedNode];
   disk.unusable = 'the store is down';

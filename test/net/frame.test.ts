@@ -133,8 +133,8 @@ describe('a frame', () => {
 
   test('messages of a type that a later version added are skipped, and the others are decoded', () => {
     fc.assert(
-      fc.property(fc.array(anyEntry, { minLength: 1, maxLength: 5 }), fc.nat(), (entries, place) => {
-        const later = place % entries.length;
+      fc.property(fc.array(anyEntry, { minLength: 1, maxLength: 5 }), fc.nat(), (entries, choice) => {
+        const later = choice % entries.length;
         const known = entries.filter((_, index) => index !== later);
         assert.deepEqual(new FrameDecoder(null).decode(withLaterType(encode(entries), later)), known);
       }),

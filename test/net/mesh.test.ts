@@ -233,17 +233,17 @@ describe('the mesh', () => {
     }
   });
 
-  // The second list has the place in the first whose address each member has got.
-  for (const [ids, places] of [
+  // For each member, the second list has the index of the member whose address it was given.
+  for (const [ids, addressIndexes] of [
     ['abc', [1, 2, 0]],
     ['abc', [1, 0, 2]],
     ['abcde', [1, 0, 4, 2, 3]],
   ] as const) {
-    test(`members that have got each other's addresses find each other: ${places}`, async () => {
+    test(`members that have got each other's addresses find each other: ${addressIndexes}`, async () => {
       const urls = await Promise.all([...ids].map(async () => `http://127.0.0.1:${await freePort()}`));
       const nodes = await Promise.all(
         [...ids].map((id, index) => {
-          const url = urls[places[index] ?? 0] ?? '';
+          const url = urls[addressIndexes[index] ?? 0] ?? '';
           return start(id, { url }, Number(new URL(url).port));
         }),
       );

@@ -53,8 +53,8 @@ describe('JSON text', () => {
     fc.assert(fc.property(fc.json(), (text) => assert.ok(isAccepted(text), text)));
     fc.assert(
       fc.property(fc.json({ maxDepth: 3 }), fc.nat(), fc.constantFrom('', ',', '"', ']', '1', ' '), (text, at, put) => {
-        const place = at % (text.length + 1);
-        const changed = text.slice(0, place) + put + text.slice(place + 1);
+        const offset = at % (text.length + 1);
+        const changed = text.slice(0, offset) + put + text.slice(offset + 1);
         assert.equal(isAccepted(changed), isJson(changed), changed);
       }),
       { numRuns: 2000 },
@@ -96,7 +96,7 @@ describe('JSON text', () => {
 });
 
 describe('members and items', () => {
-  it('are found at their place, byte for byte', () => {
+  it('are found at their offsets, byte for byte', () => {
     const text = Buffer.from(' { "a" : [1, {"b":2}] , "\\u0062":1e400 ,"a": "x" } ');
     const members = objectMembers(text, 0);
     const shown = [...(members ?? [])].map(([name, { start, end }]) => [name, text.toString('utf8', start, end)]);

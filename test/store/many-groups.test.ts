@@ -8,7 +8,7 @@ import { scratchDirectory } from '../scratch.js';
 const directory = scratchDirectory();
 
 test('groups whose records share frames do not each read them from the disk', async (t) => {
-  const groups = Array.from({ length: 100 }, (_, place) => `g${place}`);
+  const groups = Array.from({ length: 100 }, (_, index) => `g${index}`);
   const before = new SegmentStore(new FileDisk(directory));
   await before.open();
   for (const instance of [0, 1, 2]) {

@@ -325,7 +325,7 @@ class WatchedDisk extends MemoryDisk {
   }
 }
 
-test('a record is found although it is written to another place while the log is read', async () => {
+test('a record is found although it is written to another location while the log is read', async () => {
   const disk = new WatchedDisk();
   const store = new SegmentStore(disk);
   await store.open();

@@ -4,7 +4,7 @@ import type net from 'node:net';
 import { Duplex } from 'node:stream';
 import { clearInterval } from 'node:timers';
 import { Random } from '../../src/core/random.js';
-import type { Network as ClusterNetwork, Place } from '../cluster/network.js';
+import type { Network as ClusterNetwork, NodeAddress } from '../cluster/network.js';
 import type { Machine, Process, ProcessEvent, World } from './time.js';
 
 /** Longest piece that Node.js reads at once. */
@@ -47,7 +47,7 @@ export class Network implements ClusterNetwork {
     this.world = world;
   }
 
-  async place(): Promise<Place> {
+  async allocate(): Promise<NodeAddress> {
     const listen = `127.0.0.1:${++this.#lastPort}`;
     return { listen, url: `http://${listen}` };
   }

@@ -176,8 +176,8 @@ function Path({ folder }: { readonly folder: string }) {
   return (
     <nav aria-label="Folder">
       <a href={hrefOf('')}>Keys</a>
-      {parts.map((name, place) => {
-        const path = `${parts.slice(0, place + 1).join('/')}/`;
+      {parts.map((name, index) => {
+        const path = `${parts.slice(0, index + 1).join('/')}/`;
         return (
           <a key={path} href={hrefOf(path)}>
             {name || '/'}

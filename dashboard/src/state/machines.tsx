@@ -13,7 +13,7 @@ export function Machines() {
   return (
     <NamedList
       title="Machines"
-      place="machines"
+      section="machines"
       read={async (prefix) => {
         const names = status.peek()?.machines ?? [];
         return { items: names.filter((name) => name.startsWith(prefix)).map((name) => ({ name })), next: null };

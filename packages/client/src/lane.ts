@@ -138,7 +138,7 @@ export class Lane<Sent, Result extends object> {
     this.#requests -= 1;
     this.#adaptShare(calls.length, clock.now() - sentAt);
     const overtaken = overtakenIn(calls, replies);
-    for (const [place, reply] of replies.entries()) calls[place]?.endAttempt(reply, overtaken.has(place));
+    for (const [index, reply] of replies.entries()) calls[index]?.endAttempt(reply, overtaken.has(index));
     const open = calls.filter(({ isOpen }) => isOpen);
     if (open.length > 0) this.#repeat(open);
     this.#flush();
@@ -168,7 +168,7 @@ function isBatch<Item>(items: readonly Item[]): items is Batch<Item> {
   return items.length > 0;
 }
 
-/** Returns the places of the failed calls after which a node has run another call with the same `inOrderOf`. */
+/** Returns the indexes of the failed calls after which a node has run another call with the same `inOrderOf`. */
 function overtakenIn(
   calls: readonly { readonly inOrderOf: string | undefined }[],
   replies: readonly object[],
@@ -176,11 +176,11 @@ function overtakenIn(
   const overtaken = new Set<number>();
   if (!replies.some((reply) => reply instanceof PaxmeshError)) return overtaken;
   const later = new Map<string, object>();
-  for (let place = replies.length - 1; place >= 0; place--) {
-    const [inOrderOf, reply] = [calls[place]?.inOrderOf, replies[place]];
+  for (let index = replies.length - 1; index >= 0; index--) {
+    const [inOrderOf, reply] = [calls[index]?.inOrderOf, replies[index]];
     if (inOrderOf === undefined || reply === undefined) continue;
     // If the whole request has failed, all calls have the same error.
-    if ((later.get(inOrderOf) ?? reply) !== reply) overtaken.add(place);
+    if ((later.get(inOrderOf) ?? reply) !== reply) overtaken.add(index);
     else if (!isOutage(reply) && !isAboutNode(reply)) later.set(inOrderOf, reply);
   }
   return overtaken;

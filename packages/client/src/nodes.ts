@@ -114,8 +114,8 @@ export class Nodes {
   leave(url: string): void {
     if (url !== this.#current) return;
     const { urls } = this.#options;
-    const place = urls.indexOf(url) + 1;
-    const following = [...urls.slice(place), ...urls.slice(0, place), ...this.#others];
+    const index = urls.indexOf(url) + 1;
+    const following = [...urls.slice(index), ...urls.slice(0, index), ...this.#others];
     this.#left.add(url);
     let next = following.find((each) => !this.#left.has(each));
     if (next === undefined) {
@@ -130,7 +130,7 @@ export class Nodes {
     const { method, path, query = {}, lines, signal, waitMs = 0, isUntimed = false } = request;
     const { fetch, group } = this.#options;
     const nodeMs = Math.min(NODE_MS_MAX, Math.max(1, Math.floor((timeoutMs - waitMs) * NODE_SHARE)));
-    const place = this.#current;
+    const index = this.#current;
     const gid = this.#gid;
     const send = () => {
       const url = this.#url(request, { gid: gid ?? undefined, ...query, timeoutMs: isUntimed ? undefined : nodeMs });
@@ -150,8 +150,8 @@ export class Nodes {
       this.#follow(answer.headers.get('paxmesh-master'));
       return answer;
     } catch (error) {
-      this.#failed(place, gid, error);
-      if (isOutage(error) || isAboutNode(error)) this.leave(place);
+      this.#failed(index, gid, error);
+      if (isOutage(error) || isAboutNode(error)) this.leave(index);
       throw error;
     }
   }
@@ -258,7 +258,7 @@ export class Nodes {
 
   async *#streamFromOne(request: Request): AsyncGenerator<Uint8Array, void> {
     const { method, headers, signal, waitMs = 0 } = request;
-    const place = this.#current;
+    const index = this.#current;
     const gid = this.#gid;
     const url = this.#url(request);
     const accepting = this.#headers({ ...headers, accept: 'text/event-stream' });
@@ -273,12 +273,12 @@ export class Nodes {
         isCut = true;
       }
     } catch (error) {
-      this.#failed(place, gid, error);
+      this.#failed(index, gid, error);
       isCut &&= newHistory(error) === null;
       throw error;
     } finally {
       // If the reader has left the loop, the node has not failed.
-      if (isCut) this.leave(place);
+      if (isCut) this.leave(index);
     }
   }
 

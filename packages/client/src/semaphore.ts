@@ -2,9 +2,9 @@ import { acquireLock, type Lock, type LockOptions } from './lock.js';
 import { checkFunction, checkName, checkNumber, checkOptions } from './options.js';
 import type { Requests } from './requests.js';
 
-const PLACES_MAX = 1000;
+const SLOTS_MAX = 1000;
 
-/** Lets at most `places` callers run at a time, across all processes. Each place is a lock: `name/0`, `name/1`, … */
+/** Lets at most `places` callers run at a time, across all processes. Each slot is a lock: `name/0`, `name/1`, … */
 export class Semaphore {
   readonly #requests: Requests;
   readonly #name: string;
@@ -12,29 +12,29 @@ export class Semaphore {
 
   constructor(requests: Requests, name: string, places: number) {
     checkName(name);
-    checkNumber('places', places, 1, PLACES_MAX);
+    checkNumber('places', places, 1, SLOTS_MAX);
     this.#requests = requests;
     this.#name = name;
     this.#places = places;
   }
 
-  /** Waits for a place, runs `run` in it, and returns its result. `place.signal` fires if the place is lost. */
+  /** Waits for a slot, runs `run` in it, and returns its result. `slot.signal` fires if the slot is lost. */
   async run<Result>(
-    run: (place: Lock) => Result | Promise<Result>,
+    run: (slot: Lock) => Result | Promise<Result>,
     options: Omit<LockOptions, 'waitMs'> = {},
   ): Promise<Result> {
     checkFunction('run', run);
     checkOptions(options, { ttlMs: true, owner: true, signal: true });
-    const place = await this.acquire({ ...options, waitMs: Number.POSITIVE_INFINITY });
+    const slot = await this.acquire({ ...options, waitMs: Number.POSITIVE_INFINITY });
     try {
-      return await run(place);
+      return await run(slot);
     } finally {
-      // The caller must learn what `run` has done. If the cluster refuses this, the place expires.
-      await place.release().catch(() => undefined);
+      // The caller must learn what `run` has done. If the cluster refuses this, the slot expires.
+      await slot.release().catch(() => undefined);
     }
   }
 
-  /** Throws lock-held if no place is free within `waitMs`. */
+  /** Throws lock-held if no slot is free within `waitMs`. */
   acquire(options?: LockOptions): Promise<Lock> {
     return acquireLock(this.#requests, this.#name, options, { places: this.#places });
   }

@@ -34,7 +34,7 @@ export async function update(
     const startedMs = deadline.leftMs;
     const entries = await read(requests, keys, deadline, signal);
     const transaction = transact();
-    for (const [place, key] of keys.entries()) transaction.if(key, entries[place]?.etag ?? null);
+    for (const [index, key] of keys.entries()) transaction.if(key, entries[index]?.etag ?? null);
     const values = entries.map((entry) => (entry === null ? undefined : decode(entry)));
     // Encoded before the call, because `change` may modify the objects that it gets.
     const texts = values.map(textOf);
@@ -42,10 +42,10 @@ export async function update(
     const changed = await change(values);
     const changeMs = readMs - deadline.leftMs;
     let hasWrites = false;
-    for (const [place, key] of keys.entries()) {
-      const value = changed[place];
+    for (const [index, key] of keys.entries()) {
+      const value = changed[index];
       // Unchanged keys are only checked, so that other clients can use them at the same time without a conflict.
-      if (textOf(value) === texts[place] && ttlMs === undefined) continue;
+      if (textOf(value) === texts[index] && ttlMs === undefined) continue;
       hasWrites = true;
       if (value === undefined) transaction.delete(key);
       else transaction.put(key, value, ttlMs === undefined ? { keepTtl: true } : { ttlMs });

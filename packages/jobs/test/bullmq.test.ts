@@ -231,7 +231,7 @@ describe('the queues of BullMQ', () => {
   it('remove the first half of a long log of a job', async () => {
     const store = new TableState(FEATURES);
     feed(store, add([job('a')]));
-    const logged = Array.from({ length: 10 }, (_, place) => String(place).repeat(500_000));
+    const logged = Array.from({ length: 10 }, (_, index) => String(index).repeat(500_000));
     for (const row of logged) feed(store, ['addLog', 'bull:q', EPOCH_MS, 'a', row]);
     const snapshot = await hold(store)();
     const copy = new TableState(FEATURES);

@@ -174,7 +174,7 @@ describe('jobs over HTTP', () => {
     );
     assert.ok(Number((await metrics('paxmesh_jobs_oldest_seconds')).get(`${own}}`)) >= 0);
     assert.equal((await metrics('paxmesh_job_attempts_total')).get(`${own},outcome="failed"}`), '1');
-    const lines = Array.from({ length: 150 }, (_, place) => JSON.stringify({ queue: `q${place}`, data: 1 }));
+    const lines = Array.from({ length: 150 }, (_, index) => JSON.stringify({ queue: `q${index}`, data: 1 }));
     await post('', lines.join('\n'), { 'content-type': 'application/x-ndjson' });
     const all = await metrics('paxmesh_jobs');
     assert.equal(all.size, 101 * states.length);

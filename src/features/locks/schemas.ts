@@ -6,7 +6,7 @@ import { InstanceIdParameter } from '../../http/schemas/parameters.js';
 import { invalidRequest } from '../../http/schemas/problem.js';
 import { KEY_BYTES_MAX, READ, TtlMs } from '../../http/schemas/state.js';
 import { NullableString, Type } from '../../http/schemas/type.js';
-import { PLACES_MAX } from './lock-command.js';
+import { SLOTS_MAX } from './lock-command.js';
 
 const Owner = Type.String({
   minLength: 1,
@@ -64,12 +64,12 @@ export const LockOrder = Type.Object(
     waiter: Type.Optional({
       ...Owner,
       description:
-        'Identifies the place in line, which is kept for ten seconds after a wait for the next request of the same waiter. Default: `owner`',
+        'Identifies the waiter. After a wait, it keeps its position in line for ten seconds, so that its next request can continue there. Default: `owner`',
     }),
     places: Type.Optional(
       Type.Integer({
         minimum: 1,
-        maximum: PLACES_MAX,
+        maximum: SLOTS_MAX,
         description: 'Acquires any one of this many locks: `name/0`, `name/1`, …',
       }),
     ),

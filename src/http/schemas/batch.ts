@@ -106,7 +106,7 @@ const CHARACTERS_PER_MICRO = 200;
  */
 export async function answerLines<Item>(
   items: readonly Item[],
-  lineOf: (item: Item, place: number) => string,
+  lineOf: (item: Item, index: number) => string,
   leftOut: (item: Item) => string,
   hasRoomFor: (bytes: number) => boolean,
   budget: WorkBudget,
@@ -114,8 +114,8 @@ export async function answerLines<Item>(
   const lines: string[] = [];
   let bytes = 0;
   let isFull = false;
-  for (const [place, item] of items.entries()) {
-    const line = isFull ? leftOut(item) : lineOf(item, place);
+  for (const [index, item] of items.entries()) {
+    const line = isFull ? leftOut(item) : lineOf(item, index);
     const length = Buffer.byteLength(line);
     bytes += length;
     isFull ||= bytes > ANSWERS_BYTES_MAX || !hasRoomFor(length);

@@ -29,8 +29,8 @@ export async function* writeSections(
   sections: readonly SectionSource[],
   more?: () => Promise<SectionSource | null>,
 ): AsyncGenerator<Uint8Array> {
-  for (let place = 0; ; place++) {
-    const section = sections[place] ?? (more && (await more()));
+  for (let index = 0; ; index++) {
+    const section = sections[index] ?? (more && (await more()));
     if (!section) break;
     const { name, chunks } = section;
     yield frame(FRAME.section, Buffer.from(name));

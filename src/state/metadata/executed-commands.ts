@@ -43,8 +43,8 @@ export class ExecutedCommands {
     const origin = this.#origins.get(id.origin);
     if (origin === undefined || id.sequence > origin.newest) return true;
     if (id.sequence <= origin.newest - WINDOW) return false;
-    const place = id.sequence % WINDOW;
-    return ((origin.bits[place >>> 3] ?? 0) & (1 << (place & 7))) === 0;
+    const slot = id.sequence % WINDOW;
+    return ((origin.bits[slot >>> 3] ?? 0) & (1 << (slot & 7))) === 0;
   }
 
   add(id: ProposalId, timeMs: Millis): void {
@@ -55,12 +55,12 @@ export class ExecutedCommands {
       this.#last = origin;
     }
     origin.seenMs = timeMs;
-    // Its place belongs to a newer sequence now.
+    // Its slot belongs to a newer sequence now.
     if (id.sequence <= origin.newest - WINDOW) return;
     origin.checksum = (Math.imul(origin.checksum, 31) + id.sequence) >>> 0;
     if (id.sequence > origin.newest) advance(origin, id.sequence);
-    const place = id.sequence % WINDOW;
-    origin.bits[place >>> 3] = (origin.bits[place >>> 3] ?? 0) | (1 << (place & 7));
+    const slot = id.sequence % WINDOW;
+    origin.bits[slot >>> 3] = (origin.bits[slot >>> 3] ?? 0) | (1 << (slot & 7));
   }
 
   /** Forgets origins without a command since `timeMs`. Called for each instance. */
@@ -92,7 +92,7 @@ export class ExecutedCommands {
   }
 }
 
-/** Moves the window up to `newest` and clears the places of the new sequences. */
+/** Moves the window up to `newest` and clears the slots of the new sequences. */
 function advance(origin: Origin, newest: number): void {
   const bytes = Math.min(WINDOW / 8, (newest >>> 3) + 1);
   if (origin.bits.length < bytes) {
@@ -103,9 +103,9 @@ function advance(origin: Origin, newest: number): void {
   if (newest - origin.newest >= WINDOW) origin.bits.fill(0);
   else {
     for (let sequence = origin.newest + 1; sequence <= newest; sequence++) {
-      const place = sequence % WINDOW;
-      const byte = place >>> 3;
-      origin.bits[byte] = (origin.bits[byte] ?? 0) & ~(1 << (place & 7));
+      const slot = sequence % WINDOW;
+      const byte = slot >>> 3;
+      origin.bits[byte] = (origin.bits[byte] ?? 0) & ~(1 << (slot & 7));
     }
   }
   origin.newest = newest;

@@ -7,7 +7,7 @@ import type { Tables } from './tables.js';
 export interface GroupNumbers {
   /** The last fence. Fences increase over all locks. */
   readonly fence: number;
-  /** Increases with each request that joins a line. */
+  /** The number of the last waiter that joined a lock's line. */
   readonly place: number;
   /** Suffix of each ETag. Empty unless the group has continued from the state of another one. */
   readonly history: string;

@@ -19,13 +19,13 @@ export class NameMap<Value> {
   }
 
   get(name: string): Value | undefined {
-    return this.#shard(this.#placeOf(name)).get(name);
+    return this.#shard(this.#shardIndexOf(name)).get(name);
   }
 
   /** The map must not have the name. */
   add(name: string, value: Value): void {
     this.#size += 1;
-    if (this.#shards.length > 1) this.#added[this.#placeOf(name)]?.push(name, value);
+    if (this.#shards.length > 1) this.#added[this.#shardIndexOf(name)]?.push(name, value);
     else {
       this.#shards[0]?.set(name, value);
       if (this.#size > WHOLE_MAX) this.#divide();
@@ -33,29 +33,29 @@ export class NameMap<Value> {
   }
 
   delete(name: string): void {
-    if (this.#shard(this.#placeOf(name)).delete(name)) this.#size -= 1;
+    if (this.#shard(this.#shardIndexOf(name)).delete(name)) this.#size -= 1;
   }
 
   /** The map can change during the iteration. Then some changes are seen and some are not. */
   *names(): Generator<string, void> {
-    for (const place of this.#shards.keys()) yield* this.#shard(place).keys();
+    for (const index of this.#shards.keys()) yield* this.#shard(index).keys();
   }
 
   #divide(): void {
     const [whole = []] = this.#shards;
     this.#shards = Array.from({ length: SHARDS }, () => new Map());
     this.#added = Array.from({ length: SHARDS }, () => []);
-    for (const [name, value] of whole) this.#added[this.#placeOf(name)]?.push(name, value);
+    for (const [name, value] of whole) this.#added[this.#shardIndexOf(name)]?.push(name, value);
   }
 
-  #placeOf(name: string): number {
+  #shardIndexOf(name: string): number {
     const { length } = this.#shards;
     return length === 1 ? 0 : hashOf(name) % length;
   }
 
-  #shard(place: number): Map<string, Value> {
-    const shard = this.#shards[place] as Map<string, Value>;
-    const added = this.#added[place] as unknown[];
+  #shard(index: number): Map<string, Value> {
+    const shard = this.#shards[index] as Map<string, Value>;
+    const added = this.#added[index] as unknown[];
     if (added.length === 0) return shard;
     for (let at = 0; at < added.length; at += 2) shard.set(added[at] as string, added[at + 1] as Value);
     added.length = 0;

@@ -74,8 +74,8 @@ export class RowFormat<Row extends object> {
 
   /** The members of protocol 1, those that protocol 2 has added, and so on. Only append to them. */
   constructor(...added: readonly Members<Row>[]) {
-    const all = added.flatMap((members, place) => {
-      return Object.entries(members).map(([name, format]) => ({ name, format, protocol: place + 1 }));
+    const all = added.flatMap((members, index) => {
+      return Object.entries(members).map(([name, format]) => ({ name, format, protocol: index + 1 }));
     });
     this.members = all.map(({ name }) => name as keyof Row & string);
     this.#formats = all.map(({ format }) => (format as MemberFormat<unknown> | null) ?? undefined);
@@ -90,15 +90,15 @@ export class RowFormat<Row extends object> {
     const changes: unknown[] = [];
     const { members } = this;
     if ((this.#protocols[0] as number) > protocol) throw new NeedsUpgrade();
-    for (let place = 0; place < members.length; place++) {
-      const name = members[place] as keyof Row;
+    for (let index = 0; index < members.length; index++) {
+      const name = members[index] as keyof Row;
       const [before, after] = [former[name], next[name]];
       if (before === after) continue;
-      if ((this.#protocols[place] as number) > protocol) throw new NeedsUpgrade();
-      const format = this.#formats[place];
+      if ((this.#protocols[index] as number) > protocol) throw new NeedsUpgrade();
+      const format = this.#formats[index];
       if (texts !== null && typeof after === 'string' && after.length > LONG_TEXT) {
-        changes.push(~place, texts.push(after) - 1);
-      } else changes.push(place, format === undefined ? after : format.write(before, after, protocol));
+        changes.push(~index, texts.push(after) - 1);
+      } else changes.push(index, format === undefined ? after : format.write(before, after, protocol));
     }
     return changes;
   }
@@ -107,10 +107,10 @@ export class RowFormat<Row extends object> {
   change(copy: Row, changes: Changes, texts: readonly string[] = []): Row {
     for (let at = 0; at + 1 < changes.length; at += 2) {
       const given = changes[at] as number;
-      const place = given < 0 ? ~given : given;
-      const name = this.members[place];
+      const index = given < 0 ? ~given : given;
+      const name = this.members[index];
       if (name === undefined) continue;
-      const format = this.#formats[place];
+      const format = this.#formats[index];
       const written = given < 0 ? texts[changes[at + 1] as number] : changes[at + 1];
       copy[name] = (format === undefined ? written : format.read(copy[name], written)) as Row[typeof name];
     }
@@ -120,11 +120,11 @@ export class RowFormat<Row extends object> {
   /** Empty members count for nothing, so that those of a later version change neither sizes nor checksums of old rows. */
   measure(row: Row, size: Size): void {
     const { members } = this;
-    for (let place = 0; place < members.length; place++) {
-      const value = row[members[place] as keyof Row];
+    for (let index = 0; index < members.length; index++) {
+      const value = row[members[index] as keyof Row];
       if (!value) continue;
-      size.number(place);
-      const format = this.#formats[place];
+      size.number(index);
+      const format = this.#formats[index];
       if (format !== undefined) format.measure(value, size);
       else size.add(value);
     }
@@ -132,10 +132,10 @@ export class RowFormat<Row extends object> {
 
   isSame(one: Row, other: Row): boolean {
     const { members } = this;
-    for (let place = 0; place < members.length; place++) {
-      const name = members[place] as keyof Row;
+    for (let index = 0; index < members.length; index++) {
+      const name = members[index] as keyof Row;
       const [a, b] = [one[name], other[name]];
-      if (a !== b && !isSameValue(a, b, this.#formats[place])) return false;
+      if (a !== b && !isSameValue(a, b, this.#formats[index])) return false;
     }
     return true;
   }
@@ -144,12 +144,12 @@ export class RowFormat<Row extends object> {
   named(changes: Changes, texts: readonly string[] = []): Readonly<Record<string, unknown>> {
     const named: Record<string, unknown> = {};
     for (let at = 0; at + 1 < changes.length; at += 2) {
-      const place = changes[at] as number;
-      const name = this.members[place < 0 ? ~place : place];
+      const index = changes[at] as number;
+      const name = this.members[index < 0 ? ~index : index];
       if (name === undefined) continue;
       const written = changes[at + 1];
-      const format = this.#formats[place];
-      if (place < 0) named[name] = texts[written as number];
+      const format = this.#formats[index];
+      if (index < 0) named[name] = texts[written as number];
       else named[name] = format?.show === undefined ? written : format.show(written);
     }
     return named;

@@ -1,5 +1,5 @@
 // A sorted list in short runs, so that adding and removing are as fast as in a short list. The items of a run are sorted when
-// they are read, because looking for the place of each new one takes several times as long.
+// they are read, because inserting each new item in order takes several times as long.
 
 /** Compares an item with a position in the list: negative if the item comes before it. */
 export type Position<Item> = (item: Item) => number;
@@ -70,7 +70,7 @@ export class SortedList<Item> {
     const { items } = run;
     // Undoing a command removes the item that was added last.
     const isLastAdded = run.sorted < items.length && position(items.at(-1) as Item) === 0;
-    const index = isLastAdded ? items.length - 1 : placeIn(this.#itemsOf(at), position);
+    const index = isLastAdded ? items.length - 1 : lowerBound(this.#itemsOf(at), position);
     if (index === items.length || position(items[index] as Item) !== 0) return;
     this.#size -= 1;
     this.#changes += 1;
@@ -146,7 +146,7 @@ export class SortedList<Item> {
   /** Returns the run and index of the first item from a position on, or the end of the last run. */
   #find(position: Position<Item>): [run: number, index: number] {
     const at = this.#runAt(position);
-    return [at, placeIn(this.#itemsOf(at), position)];
+    return [at, lowerBound(this.#itemsOf(at), position)];
   }
 
   /** Returns the first run that reaches a position, or the last one. */
@@ -181,15 +181,15 @@ function sortedIn<Item>(run: Run<Item>, compare: (one: Item, other: Item) => num
   if (items.length - sorted > FEW_ITEMS) items.sort(compare);
   else {
     for (const item of items.splice(sorted)) {
-      const place = placeIn(items, (other) => compare(other, item));
-      items.splice(place, 0, item);
+      const index = lowerBound(items, (other) => compare(other, item));
+      items.splice(index, 0, item);
     }
   }
   run.sorted = items.length;
   return items;
 }
 
-function placeIn<Item>(items: readonly Item[], position: Position<Item>): number {
+function lowerBound<Item>(items: readonly Item[], position: Position<Item>): number {
   return countWhile(items.length, (index) => position(items[index] as Item) < 0);
 }
 

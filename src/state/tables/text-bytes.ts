@@ -20,7 +20,7 @@ export function sumOfText(text: string, start: number): number {
 /** The same, but the checksum of two texts together continues that of the first one. */
 export function sumOfCharacters(text: string, start: number): number {
   let sum = start;
-  for (let place = 0; place < text.length; place++) sum = Math.imul(sum ^ text.charCodeAt(place), 0x01000193);
+  for (let index = 0; index < text.length; index++) sum = Math.imul(sum ^ text.charCodeAt(index), 0x01000193);
   return sum;
 }
 

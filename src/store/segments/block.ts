@@ -1,5 +1,5 @@
-// A block of a checkpoint as bytes: its length, a checksum over its place and its content, and the content. So a block that turns up
-// in another place is not read there.
+// A block of a checkpoint as bytes: its length, a checksum over its location and content, and the content. A block that ends up
+// in the wrong location fails the checksum.
 import { crc32 } from 'node:zlib';
 import type { GroupId } from '../../core/ids.js';
 import { BLOCK_BYTES, CHECKPOINT_NAME } from '../../engine/log-store.js';
@@ -8,29 +8,29 @@ const HEADER_BYTES = 8;
 /** Bytes of an encoded block, at most. */
 export const ENCODED_BYTES_MAX: number = HEADER_BYTES + BLOCK_BYTES;
 
-export interface BlockPlace {
+export interface BlockLocation {
   readonly group: GroupId;
   /** The checkpoint. */
   readonly name: string;
   readonly index: number;
 }
 
-export function encodeBlock(place: BlockPlace, content: Uint8Array): Buffer {
+export function encodeBlock(location: BlockLocation, content: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(HEADER_BYTES + content.length);
   bytes.writeUInt32BE(content.length);
-  bytes.writeUInt32BE(sumOf(place, content), 4);
+  bytes.writeUInt32BE(sumOf(location, content), 4);
   bytes.set(content, HEADER_BYTES);
   return bytes;
 }
 
-/** Returns a view of `bytes`, which may be longer, or null when they are not the block that was written to this place. */
-export function decodeBlock(place: BlockPlace, bytes: Buffer): Buffer | null {
+/** Returns a view of `bytes`, which may be longer, or null when they are not the block that was written to this location. */
+export function decodeBlock(location: BlockLocation, bytes: Buffer): Buffer | null {
   if (bytes.length < HEADER_BYTES) return null;
   const content = bytes.subarray(HEADER_BYTES, HEADER_BYTES + bytes.readUInt32BE());
-  return bytes.readUInt32BE() === content.length && bytes.readUInt32BE(4) === sumOf(place, content) ? content : null;
+  return bytes.readUInt32BE() === content.length && bytes.readUInt32BE(4) === sumOf(location, content) ? content : null;
 }
 
-function sumOf({ group, name, index }: BlockPlace, content: Uint8Array): number {
+function sumOf({ group, name, index }: BlockLocation, content: Uint8Array): number {
   return crc32(content, crc32(`${group}\0${name}\0${index}`));
 }
 

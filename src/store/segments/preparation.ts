@@ -176,7 +176,7 @@ export class Preparation implements SegmentFiles {
     }
   }
 
-  /** One piece at a time: zeros must never be written twice to a place where a frame may be by then. */
+  /** One piece at a time: zeros must never be written twice to an offset where a frame may be by then. */
   #grow(target: PreparedFile): Promise<void> {
     this.#growing ??= this.#writeZeros(target).finally(() => {
       this.#growing = null;

@@ -40,10 +40,10 @@ export interface Segment {
  * never match.
  */
 export function seedOf(number: number, secret: number): number {
-  const place = Buffer.alloc(12);
-  place.writeUInt32BE(secret);
-  place.writeDoubleBE(number, 4);
-  return crc32(place);
+  const bytes = Buffer.alloc(12);
+  bytes.writeUInt32BE(secret);
+  bytes.writeDoubleBE(number, 4);
+  return crc32(bytes);
 }
 
 export const segmentFile = (number: number): string => `${String(number).padStart(NUMBER_DIGITS, '0')}.segment`;

@@ -67,7 +67,7 @@ export function blockSuite(test: RegisterTest, world: StoreWorld): void {
   test('blocks belong to their group and checkpoint', async () => {
     const medium = await world.medium();
     const store = await world.opened(medium);
-    const places = [
+    const blocks = [
       ['main', 'c1'],
       ['main', 'c10'],
       ['main2', 'c1'],
@@ -75,16 +75,16 @@ export function blockSuite(test: RegisterTest, world: StoreWorld): void {
       ['../main', 'c1'],
       ['ü/:*?', 'c1'],
     ] as const;
-    for (const [group, name] of places) await store.putBlock(group, name, 0, bytesOf(`${group} ${name}`));
+    for (const [group, name] of blocks) await store.putBlock(group, name, 0, bytesOf(`${group} ${name}`));
     const next = await world.restarted(store, medium);
-    for (const [group, name] of places) assert.equal(await blockOf(next, group, name, 0), `${group} ${name}`);
+    for (const [group, name] of blocks) assert.equal(await blockOf(next, group, name, 0), `${group} ${name}`);
     assert.deepEqual([...(await next.checkpoints('main'))].sort(), ['c1', 'c10']);
     assert.deepEqual(await next.checkpoints('../main'), ['c1']);
     assert.deepEqual(await next.checkpoints('nobody'), []);
     await next.dropCheckpoint('main', 'c1');
     assert.equal(await blockOf(next, 'main', 'c1', 0), null);
     assert.deepEqual(await next.checkpoints('main'), ['c10']);
-    for (const [group, name] of places.slice(1)) assert.equal(await blockOf(next, group, name, 0), `${group} ${name}`);
+    for (const [group, name] of blocks.slice(1)) assert.equal(await blockOf(next, group, name, 0), `${group} ${name}`);
   });
 
   test('a dropped checkpoint does not come back', async () => {

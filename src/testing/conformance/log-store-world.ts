@@ -5,7 +5,7 @@ import type { InstanceId } from '../../core/ids.js';
 import type { GroupWrites, LogStore } from '../../engine/log-store.js';
 import type { RegisterTest } from './register.js';
 
-/** A place for data that outlives processes. */
+/** Storage that outlives processes. */
 export interface Medium {
   /** Returns a new process' view of the data, which is not open yet. */
   store(): LogStore;

@@ -11,7 +11,7 @@ import { named, type RegisterTest } from './register.js';
 
 /**
  * Registers the tests that every `LogStore` must pass, with `test` of node:test, Vitest or Jest. `newMedium` returns an
- * empty place for data.
+ * empty storage medium.
  */
 export function logStoreSuite(register: RegisterTest, newMedium: () => Promise<Medium>): void {
   const world = new StoreWorld(newMedium);

@@ -74,7 +74,7 @@ function checkApplied(name: string, entries: readonly Entry[]): void {
   const answer = throws === undefined ? `rejects it: ${rejected}` : `throws ${throws}`;
   throw new Error(
     `machine ${name}: only ${entries.length - failed.length} of ${entries.length} commands were applied, which tests ` +
-      `too little; pass better commands, so that at least half are applied\n  at:    ${first.place}\n` +
+      `too little; pass better commands, so that at least half are applied\n  at:    ${first.label}\n` +
       `  found: ${first.draft === undefined ? 'beforePropose' : 'apply'} ${answer}`,
   );
 }

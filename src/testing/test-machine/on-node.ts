@@ -38,8 +38,8 @@ interface NodeTest {
 
 export async function testOnNode({ store, drafts, withCurrent, withFormer }: NodeTest): Promise<void> {
   const history = new History(drafts);
-  const run = (withMachine: WithMachine, rule: Rule, place: string, work: (node: Running) => Promise<unknown>) => {
-    return withMachine((replica) => new Running(replica, history, rule, `${place}, on a node`).run(store, work));
+  const run = (withMachine: WithMachine, rule: Rule, label: string, work: (node: Running) => Promise<unknown>) => {
+    return withMachine((replica) => new Running(replica, history, rule, `${label}, on a node`).run(store, work));
   };
   const writeAndSave = async (node: Running): Promise<void> => {
     await node.compareState();
@@ -80,16 +80,16 @@ class Running {
   readonly #replica: Replica;
   readonly #history: History;
   readonly #rule: Rule;
-  readonly #place: string;
+  readonly #label: string;
   readonly #clock = new MovedClock();
   #group!: GroupApi;
   #problem: Error | null = null;
 
-  constructor(replica: Replica, history: History, rule: Rule, place: string) {
+  constructor(replica: Replica, history: History, rule: Rule, label: string) {
     this.#replica = replica;
     this.#history = history;
     this.#rule = rule;
-    this.#place = place;
+    this.#label = label;
   }
 
   async run(store: string, work: (node: Running) => Promise<unknown>): Promise<void> {
@@ -171,7 +171,7 @@ class Running {
     const { machine } = this.#replica;
     if (machine instanceof DefinedMachine) return new Map([['the sum of the state', sumOfState(machine.state).sum]]);
     const version = this.#group.status().machineVersions[machine.name] ?? 1;
-    const entry = { place: this.#place, context: { instance: 0, index: 0, timeMs: 0, version } };
+    const entry = { label: this.#label, context: { instance: 0, index: 0, timeMs: 0, version } };
     const read = () => this.#replica.state(entry, queriesFor(this.#history.drafts), 'snapshot');
     const [one, other] = await Promise.all([read(), withClock(CLOCK_SHIFT_MS, read)]);
     return new Map([...one.answers].filter(([call, answer]) => isSame(answer, other.answers.get(call))));
@@ -203,7 +203,7 @@ class Running {
   }
 
   #found(problem: string, cause?: unknown): void {
-    this.#problem ??= new BrokenRule(this.#replica.machine.name, this.#rule, this.#place, problem, cause);
+    this.#problem ??= new BrokenRule(this.#replica.machine.name, this.#rule, this.#label, problem, cause);
   }
 
   async #until(what: string, holds: () => boolean): Promise<void> {

@@ -19,7 +19,7 @@ import { BrokenRule, type Rule } from './rules.js';
 /** An instance of the log, and what it did on the first machine. */
 export interface Entry {
   /** Names the command in messages. */
-  readonly place: string;
+  readonly label: string;
   readonly context: MachineContext;
   /** What the caller sent. Absent in commands of `due`. */
   readonly sent?: Draft | undefined;
@@ -52,8 +52,8 @@ export class Replica {
     this.machine = machine;
   }
 
-  broken(rule: Rule, { place }: Entry, found: string, cause?: unknown): BrokenRule {
-    return new BrokenRule(this.machine.name, rule, place, found, cause);
+  broken(rule: Rule, { label }: Entry, found: string, cause?: unknown): BrokenRule {
+    return new BrokenRule(this.machine.name, rule, label, found, cause);
   }
 
   /** Returns the command for the log, or why there is none. */

@@ -105,21 +105,21 @@ export type Rule = keyof typeof RULES;
 
 export class BrokenRule extends Error {
   override readonly name = 'BrokenRule';
-  readonly #place: string;
+  readonly #label: string;
   readonly #found: string;
 
-  /** `place` names the command that shows it. */
-  constructor(machine: string, rule: Rule, place: string, found: string, cause?: unknown) {
+  /** `label` names the command that broke the rule. */
+  constructor(machine: string, rule: Rule, label: string, found: string, cause?: unknown) {
     const [problem, advice] = RULES[rule];
-    const message = `machine ${machine}: ${problem}\n  at:    ${place}\n  found: ${found}\n  rule:  ${advice}`;
+    const message = `machine ${machine}: ${problem}\n  at:    ${label}\n  found: ${found}\n  rule:  ${advice}`;
     super(message, cause === undefined ? {} : { cause });
-    this.#place = place;
+    this.#label = label;
     this.#found = found;
   }
 
   /** Returns this as the effect of another broken rule, at the same command or an earlier one. */
-  causedBy(machine: string, rule: Rule, place = this.#place, how = ''): BrokenRule {
-    const later = place === this.#place ? '' : `at ${this.#place}, `;
-    return new BrokenRule(machine, rule, place, how + later + this.#found, this.cause);
+  causedBy(machine: string, rule: Rule, label = this.#label, how = ''): BrokenRule {
+    const later = label === this.#label ? '' : `at ${this.#label}, `;
+    return new BrokenRule(machine, rule, label, how + later + this.#found, this.cause);
   }
 }

@@ -89,8 +89,8 @@ export class Trial {
     const add = async (command: string, sent?: Draft, isMilestone = false): Promise<Entry> => {
       const context = { instance: this.#log.length, index: 0, timeMs, wallMs: wallMs + timeMs, version };
       const former = version === firstVersion ? '' : ` after version ${firstVersion}`;
-      const place = firstVersion === ownVersion ? command : `${command}, with version ${version}${former}`;
-      const entry: Entry = { place, context, sent };
+      const label = firstVersion === ownVersion ? command : `${command}, with version ${version}${former}`;
+      const entry: Entry = { label, context, sent };
       if (this.#log.push(entry) > 1) {
         const draft = sent === undefined ? replica.due(entry) : replica.beforePropose(entry, sent);
         if ('bytes' in draft) {
@@ -198,7 +198,7 @@ export class Trial {
     } catch (error) {
       if (skipped === undefined || !(error instanceof BrokenRule)) throw error;
       const how = `it throws ${Object(skipped.outcome).throws}; without this command, `;
-      throw error.causedBy(replica.machine.name, 'halfway', skipped.place, how);
+      throw error.causedBy(replica.machine.name, 'halfway', skipped.label, how);
     }
   }
 
@@ -276,7 +276,7 @@ export class Trial {
       await check();
     } catch (error) {
       if (!(error instanceof BrokenRule)) throw error;
-      throw error.causedBy(this.#first.machine.name, rule, at?.place, CIRCUMSTANCES[rule]);
+      throw error.causedBy(this.#first.machine.name, rule, at?.label, CIRCUMSTANCES[rule]);
     }
   }
 

@@ -114,10 +114,10 @@ func main() {
 	}
 	sort.Slice(history, func(a, b int) bool { return history[a].Call < history[b].Call })
 	rank := 0
-	for place := range history {
-		if op := history[place].Input.(operation); op.Kind == "add" && op.Return == nil {
+	for index := range history {
+		if op := history[index].Input.(operation); op.Kind == "add" && op.Return == nil {
 			op.rank = rank
-			history[place].Input = op
+			history[index].Input = op
 			rank++
 		}
 	}

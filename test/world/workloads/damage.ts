@@ -167,7 +167,7 @@ async function checkRestore(operator: Operator, values: KeptValues): Promise<voi
   const { cluster, simulation } = operator.scene;
   const backup = await expectReply(operator, values, 'a backup', () => values.backUp(operator.pick(operator.running)));
   await cluster.killAll();
-  const { listen, url } = await simulation.network.place();
+  const { listen, url } = await simulation.network.allocate();
   const settings = { ...ENV, PAXMESH_LISTEN: listen, PAXMESH_MEMBERS: `z=${url}`, PAXMESH_STORE: 'embedded:restored' };
   const restored = new NodeProcess('z', 0, cluster.directory, settings);
   operator.tell('the backup is restored on z');

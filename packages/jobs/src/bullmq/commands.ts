@@ -42,9 +42,9 @@ export class Commands {
 
   #take(): Command[] {
     let characters = 0;
-    const isTooMuch = ({ json }: Command, place: number): boolean => {
+    const isTooMuch = ({ json }: Command, index: number): boolean => {
       characters += json.length;
-      return place === COMMANDS_MAX || (place > 0 && characters > CHARACTERS_MAX);
+      return index === COMMANDS_MAX || (index > 0 && characters > CHARACTERS_MAX);
     };
     const end = this.#waiting.findIndex(isTooMuch);
     return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
@@ -56,8 +56,8 @@ export class Commands {
       const results = await this.#send(`[${commands.map(({ json }) => json).join()}]`);
       // If they take long, the node runs the first ones only.
       this.#waiting = [...commands.slice(results.length), ...this.#waiting];
-      for (const [place, result] of results.entries()) {
-        const { resolve, reject } = commands[place] as Command;
+      for (const [index, result] of results.entries()) {
+        const { resolve, reject } = commands[index] as Command;
         if (isRejected(result)) reject(new PaxmeshError('command-rejected', result.rejected));
         else resolve(result as never);
       }

@@ -17,17 +17,17 @@ const JOBS_MAX = 20;
 
 /** Returns the texts of all options, and a list for each job. */
 export function packed(jobs: readonly NewJob[]): [string[], unknown[][]] {
-  const places = new Map<string, number>();
+  const indexes = new Map<string, number>();
   const rows = jobs.map(({ job, jobId, parentKeyOpts, queue }) => {
     const { name, data, opts, timestamp, parent, parentKey, repeatJobKey } = job;
     const text = JSON.stringify(opts);
-    const place = places.get(text) ?? places.size;
-    places.set(text, place);
+    const index = indexes.get(text) ?? indexes.size;
+    indexes.set(text, index);
     const waitsForChildren = parentKeyOpts?.addToWaitingChildren || undefined;
-    const row = [jobId || null, name, data, place, timestamp, { parent, parentKey, repeatJobKey, waitsForChildren }];
+    const row = [jobId || null, name, data, index, timestamp, { parent, parentKey, repeatJobKey, waitsForChildren }];
     return queue === undefined ? row : [queue, ...row];
   });
-  return [[...places.keys()], rows];
+  return [[...indexes.keys()], rows];
 }
 
 export function* partsOf(jobs: readonly NewJob[]): Generator<NewJob[]> {

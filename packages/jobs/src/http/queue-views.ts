@@ -55,11 +55,11 @@ export function jobWithId(queue: string, id: string): QueuesQuery<string | null>
 }
 
 /**
- * Asks for a page of jobs. Its position consists of the line, score and place of the last job before it. A score can be a
+ * Asks for a page of jobs. Its position consists of the line, score and sequence number of the last job before it. A score can be a
  * fraction, because BullMQ accepts such delays.
  */
 export function jobPage(name: string, states = STATES, after = '0_-Infinity_0', limit = 100): QueuesQuery<string> {
-  const [first, score, place] = after.split('_').map(Number) as [number, number, number];
+  const [first, score, sequence] = after.split('_').map(Number) as [number, number, number];
   const [key, lines] = [keyOfQueue(name), states.flatMap((state) => LINES[state])];
   return (queues, timeMs) => {
     const queue = queues.get(key);
@@ -68,7 +68,7 @@ export function jobPage(name: string, states = STATES, after = '0_-Infinity_0', 
     let last: string | null = null;
     for (let line = first; queue !== undefined && line < lines.length; line++) {
       const sorted = queue.lines[lines[line] as State];
-      for (const job of line === first ? sorted.from(afterJob(score, place)) : sorted) {
+      for (const job of line === first ? sorted.from(afterJob(score, sequence)) : sorted) {
         characters += job.data.length;
         if (items.length === limit || (items.length > 0 && characters > PAGE_CHARACTERS_MAX))
           return pageOf(items, last);

@@ -159,7 +159,7 @@ function emitDeduplicated(at: Moment, queue: Queue, id: string, jobId: string, f
 }
 
 function hold({ queues }: Moment, queue: Queue, held: Omit<Deduplication, 'place'>): void {
-  queue.deduplications.set(held.id, { ...held, place: queues.nextPlace() });
+  queue.deduplications.set(held.id, { ...held, place: queues.nextSequence() });
 }
 
 function endDeduplications({ timeMs }: Moment, { deduplications, deduplicationEnds }: Queue): void {

@@ -51,7 +51,7 @@ export function byPosition<Named>(checks: Checks<Named>): (given: readonly unkno
   const names = Object.keys(checks) as (keyof Named & string)[];
   return (given) => {
     const named = {} as Named;
-    for (const [place, name] of names.entries()) named[name] = checks[name](given[place], name);
+    for (const [index, name] of names.entries()) named[name] = checks[name](given[index], name);
     return named;
   };
 }

@@ -32,7 +32,7 @@ export function drain({ delayed, through }: Draining, at: Moment, queue: Queue):
   return drained.length < PORTION ? null : last;
 }
 
-/** The last job that `clean` has inspected: the index of its line among those of the state, its score and its place. */
+/** The last job that `clean` has inspected: the index of its line among those of the state, its score and its sequence number. */
 type Position = readonly number[];
 
 interface Cleaning {
@@ -57,12 +57,12 @@ export function clean(cleaning: Cleaning, at: Moment, queue: Queue): [readonly s
 
 function findOld(cleaning: Cleaning, at: Moment, { lines }: Queue): { old: Job[]; next: Position | null } {
   const { state, before, limit, position } = cleaning;
-  const [firstLine = 0, score = 0, place = 0] = position ?? [];
+  const [firstLine = 0, score = 0, sequence = 0] = position ?? [];
   const old: Job[] = [];
   let seen = 0;
   for (const [line, jobs] of (state === 'wait' ? [lines.wait, lines.held] : [lines[state]]).entries()) {
     if (line < firstLine) continue;
-    for (const job of position !== null && line === firstLine ? jobs.from(afterJob(score, place)) : jobs) {
+    for (const job of position !== null && line === firstLine ? jobs.from(afterJob(score, sequence)) : jobs) {
       at.queues.tables.work.spend();
       if (isOld(job, before, at)) old.push(job);
       seen += 1;

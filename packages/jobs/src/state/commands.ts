@@ -170,9 +170,9 @@ export const COMMANDS: Readonly<Record<string, Read>> = {
   /** Returns the ids of the jobs that the workers no longer hold. */
   extendLocks: command({ ids: list(id, JOBS_MAX), tokens: list(text, JOBS_MAX), duration }, (args, at, queue) => {
     const lost: string[] = [];
-    for (const [place, id] of args.ids.entries()) {
+    for (const [index, id] of args.ids.entries()) {
       const job = queue.jobs.get(id);
-      if (job === undefined || !isLocked(job, at.timeMs) || job.work?.token !== args.tokens[place]) lost.push(id);
+      if (job === undefined || !isLocked(job, at.timeMs) || job.work?.token !== args.tokens[index]) lost.push(id);
       else extendLock(job, at.timeMs + args.duration);
     }
     return lost;

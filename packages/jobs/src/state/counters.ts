@@ -1,7 +1,7 @@
 import { Counters, RowFormat, type Tables } from 'paxmesh/feature';
 
 interface JobNumbers {
-  /** Increases with each position: of a job in its queue, or of an event. */
+  /** The last sequence number. These numbers order both the jobs in a queue and the events. */
   readonly place: number;
   /** Number of the last added job. */
   readonly job: number;

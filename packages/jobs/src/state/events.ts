@@ -155,7 +155,7 @@ function sorted(): SortedList<EventRow> {
   return new SortedList((one, other) => one.number - other.number);
 }
 
-/** Later events of the group have higher numbers, because each takes the next place. */
+/** Later events of the group have higher numbers, because each takes the next sequence number. */
 function numberOf({ number, removed }: EventRow, index: number): number {
   return number + removed + index;
 }

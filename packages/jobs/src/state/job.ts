@@ -106,7 +106,7 @@ export interface Job<Queue = { readonly key: string }> {
   readonly state: State;
   /** Sorts the jobs in a state: the due time, the priority, or the time when the job finished. */
   readonly score: number;
-  /** Sorts jobs with the same score. Unique in the group. */
+  /** Sequence number that sorts jobs with the same score. Unique in the group. */
   readonly place: number;
   /** Increases with each added job. */
   readonly number: number;
@@ -144,7 +144,7 @@ export function changed<Queue>(
 }
 
 /** Returns the job with another state and position. Most jobs change nothing else. */
-export function placed<Queue>(job: Job<Queue>, state: State, score: number, place: number): Job<Queue> {
+export function movedTo<Queue>(job: Job<Queue>, state: State, score: number, sequence: number): Job<Queue> {
   const { queue, id, name, data, opts, timestamp, delay, priority, number, dueMs, origin, work, family } = job;
   return {
     queue,
@@ -157,7 +157,7 @@ export function placed<Queue>(job: Job<Queue>, state: State, score: number, plac
     priority,
     state,
     score,
-    place,
+    place: sequence,
     number,
     dueMs,
     origin,

@@ -1,6 +1,6 @@
 // Moves jobs between the states of a queue, and records events for that.
 import type { Millis } from 'paxmesh/feature';
-import { changed, type Finished, type Job as JobOf, keyOf, NO_WORK, placed, type State, type Work } from './job.js';
+import { changed, type Finished, type Job as JobOf, keyOf, movedTo, NO_WORK, type State, type Work } from './job.js';
 import type { Job, Queue } from './queue.js';
 import type { Queues } from './queues.js';
 
@@ -50,8 +50,13 @@ export function workOf({ work }: Job): Work {
 
 /** `isFirst` puts the job before all others with the same score. */
 export function move(at: Moment, job: Job, state: State, score: number, changes?: Changes, isFirst = false): Job {
-  const place = at.queues.nextPlace();
-  const next = placed(changes === undefined ? job : changed(job, changes), state, score, isFirst ? -place : place);
+  const sequence = at.queues.nextSequence();
+  const next = movedTo(
+    changes === undefined ? job : changed(job, changes),
+    state,
+    score,
+    isFirst ? -sequence : sequence,
+  );
   job.queue.jobs.set(job.id, next);
   return next;
 }

@@ -75,11 +75,11 @@ function readJobLines(bytes: Uint8Array): readonly PlainJob[] {
     .replace(/\n$/, '')
     .split('\n', LINES_MAX + 1);
   if (lines.length > LINES_MAX) throw new BadCommand(`a command can add at most ${LINES_MAX} jobs`);
-  return lines.map((line, place) => {
+  return lines.map((line, index) => {
     try {
       return readPlainJob(CommandFields.of({ encoding: 'json', bytes: Buffer.from(line) }, PLAIN_JOB_FIELDS));
     } catch (error) {
-      if (error instanceof Error && lines.length > 1) error.message = `line ${place + 1}: ${error.message}`;
+      if (error instanceof Error && lines.length > 1) error.message = `line ${index + 1}: ${error.message}`;
       throw error;
     }
   });

@@ -225,9 +225,9 @@ function rangeOf<Row extends { readonly place: number }>(
 /** Returns as many rows as a node always has the memory to send, but at least one. */
 function partOf<Row>(total: number, rows: readonly Row[], lengthOf: (row: Row) => number): Part<Row> {
   let length = 0;
-  const end = rows.findIndex((row, place) => {
+  const end = rows.findIndex((row, index) => {
     length += lengthOf(row);
-    return place > 0 && length > ANSWER_BYTES_MAX;
+    return index > 0 && length > ANSWER_BYTES_MAX;
   });
   return { total, rows: end < 0 ? rows : rows.slice(0, end) };
 }
@@ -235,10 +235,10 @@ function partOf<Row>(total: number, rows: readonly Row[], lengthOf: (row: Row) =
 /** Returns the rows of a log from `oldest` to `newest`, inclusive. `shown` is the number of visible rows. */
 function rowsOf(log: Log | null, shown: number, oldest: number, newest: number): string[] {
   const rows: string[] = [];
-  let place = shown - 1;
-  for (let each = log; each !== null && place >= Math.max(oldest, 0); each = each.before) {
-    if (place <= newest) rows.push(each.row);
-    place -= 1;
+  let index = shown - 1;
+  for (let each = log; each !== null && index >= Math.max(oldest, 0); each = each.before) {
+    if (index <= newest) rows.push(each.row);
+    index -= 1;
   }
   return rows.reverse();
 }

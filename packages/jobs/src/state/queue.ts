@@ -357,12 +357,12 @@ export class Queue {
   }
 }
 
-/** Returns the position right after a job with this score and place. */
-export function afterJob(score: number, place: number): Position<Job> {
-  return (job) => job.score - score || job.place - place || -1;
+/** Returns the position right after a job with this score and sequence number. */
+export function afterJob(score: number, sequence: number): Position<Job> {
+  return (job) => job.score - score || job.place - sequence || -1;
 }
 
-/** Returns a list that is sorted by rank, and by place within a rank. */
+/** Returns a list that is sorted by rank, and by sequence number within a rank. */
 function sorted<Row extends { readonly place: number }>(rankOf: (row: Row) => number): SortedList<Row> {
   return new SortedList((one, other) => rankOf(one) - rankOf(other) || one.place - other.place);
 }

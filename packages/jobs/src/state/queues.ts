@@ -119,7 +119,7 @@ export class Queues implements QueueListener {
     return this.numbers.row.job;
   }
 
-  nextPlace(): number {
+  nextSequence(): number {
     return this.numbers.next('place');
   }
 
@@ -188,8 +188,8 @@ export class Queues implements QueueListener {
     const keys = new Set<string>();
     if (after === last) return { keys, last };
     if (after < this.#forgotten || after > last) return { keys: null, last };
-    for (let place = this.#touched.length - 1; (this.#touched[place]?.at ?? 0) > after; place--) {
-      keys.add((this.#touched[place] as Touch).key);
+    for (let index = this.#touched.length - 1; (this.#touched[index]?.at ?? 0) > after; index--) {
+      keys.add((this.#touched[index] as Touch).key);
     }
     return { keys, last };
   }
@@ -245,7 +245,7 @@ export class Queues implements QueueListener {
   }
 
   setChild(family: number, key: string, kind: Kind, value = ''): void {
-    this.children.set(`${family} ${key}`, { family, key, kind, value, place: this.nextPlace() });
+    this.children.set(`${family} ${key}`, { family, key, kind, value, place: this.nextSequence() });
   }
 
   removeChild({ family, key }: Child): void {
@@ -294,15 +294,15 @@ export class Queues implements QueueListener {
     if (next === undefined) return;
     let family = this.#families.get(next.family);
     if (family === undefined) {
-      family = Object.fromEntries(KINDS.map((kind) => [kind, new SortedList<Child>(byPlace)])) as Family;
+      family = Object.fromEntries(KINDS.map((kind) => [kind, new SortedList<Child>(bySequence)])) as Family;
       this.#families.set(next.family, family);
     }
     family[next.kind].add(next);
   }
 }
 
-function byPlace(one: Child, other: Child): number {
+function bySequence(one: Child, other: Child): number {
   return one.place - other.place;
 }
 
-const NO_CHILDREN = new SortedList<Child>(byPlace);
+const NO_CHILDREN = new SortedList<Child>(bySequence);

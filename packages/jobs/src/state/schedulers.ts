@@ -83,7 +83,7 @@ export function putScheduler(
   put('data', template.data === '{}' ? null : template.data);
   const since = present?.since ?? at.queues.lastNumber;
   const count = present?.count ?? 1;
-  const scheduler = { id, nextMillis, jobId, since, count, fields, place: at.queues.nextPlace() };
+  const scheduler = { id, nextMillis, jobId, since, count, fields, place: at.queues.nextSequence() };
   return [jobId, addScheduled(at, queue, scheduler, opts)];
 }
 
@@ -115,7 +115,7 @@ export function advance(
     return null;
   }
   const count = scheduler.count + 1;
-  addScheduled(at, queue, { ...scheduler, nextMillis, jobId, count, place: at.queues.nextPlace() }, opts);
+  addScheduled(at, queue, { ...scheduler, nextMillis, jobId, count, place: at.queues.nextSequence() }, opts);
   return jobId;
 }
 

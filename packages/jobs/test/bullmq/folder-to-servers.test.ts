@@ -46,7 +46,7 @@ test('the folder of an app becomes the first of three servers, and the others wa
   await folder.add('welcome', { to: 'ada' });
   await folder.close();
 
-  for (const [place, command] of others.entries()) await run(command, place + 2);
+  for (const [index, command] of others.entries()) await run(command, index + 2);
   await pause(3000);
   assert.deepEqual(await Promise.all([2, 3].map(isReady)), [false, false]);
   await run(serve, 1);

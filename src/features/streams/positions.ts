@@ -6,7 +6,7 @@ import type { InstanceId } from '../../core/ids.js';
 
 const BASE = 16;
 
-export interface Place {
+export interface StreamPosition {
   readonly revision: number;
   readonly instance: InstanceId;
 }
@@ -17,11 +17,11 @@ export function leavingAt(revision: number): number {
 }
 
 /** Returns the revisions of instances from the end of a row, which was at the revision `last`. */
-export function placesOf(last: number, instances: readonly InstanceId[]): Place[] {
-  const places: Place[] = [];
+export function positionsOf(last: number, instances: readonly InstanceId[]): StreamPosition[] {
+  const positions: StreamPosition[] = [];
   for (let [at, revision] = [instances.length - 1, last]; at >= 0; at--) {
-    places[at] = { revision, instance: instances[at] as InstanceId };
+    positions[at] = { revision, instance: instances[at] as InstanceId };
     revision -= BASE ** (leavingAt(revision) / (BASE - 1));
   }
-  return places;
+  return positions;
 }
