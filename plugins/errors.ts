@@ -41,8 +41,8 @@ export function sendProblem(error: Error, request: FastifyRequest, reply: Fastif
   const isAboutKey = isKeyed || request.routeOptions.config.isAboutKey?.(request) === true;
   const problem = isAboutKey ? found.forKey() : found;
   if (problem.code === 'internal') {
-    const facts = { method: request.method, path: pathOf(request), ...traceOf(request) };
-    request.log.error({ err: error, ...facts }, 'unexpected error');
+    const fields = { method: request.method, path: pathOf(request), ...traceOf(request) };
+    request.log.error({ err: error, ...fields }, 'unexpected error');
   }
   if (problem.retryAfterMs !== null) reply.header('retry-after', String(Math.ceil(problem.retryAfterMs / 1000)));
   if (problem.replayed) reply.header('idempotency-replayed', 'true');

@@ -14,8 +14,8 @@ export default fp(
     if (app.log.level !== 'debug' && app.log.level !== 'trace') return;
     app.addHook('onResponse', (request, { statusCode: status, elapsedTime }, done) => {
       const path = request.originalUrl.split('?', 1)[0];
-      const facts = { method: request.method, path, status, ms: Math.round(elapsedTime), ...traceOf(request) };
-      request.log.debug(facts, 'answered');
+      const fields = { method: request.method, path, status, ms: Math.round(elapsedTime), ...traceOf(request) };
+      request.log.debug(fields, 'answered');
       done();
     });
   },

@@ -12,9 +12,9 @@ const healthRoutes: FastifyPluginAsync = async (app) => {
   const ready = async () => {
     const { checks, failed } = app.readiness.check();
     if (failed === undefined) return { ready: true, checks };
-    const facts = { ready: false, checks };
+    const details = { ready: false, checks };
     // Probes expect 503, whatever the status of the code is elsewhere.
-    throw new PaxmeshError(failed.code ?? 'catching-up', `${failed.name}: ${failed.detail}`, { facts, status: 503 });
+    throw new PaxmeshError(failed.code ?? 'catching-up', `${failed.name}: ${failed.detail}`, { details, status: 503 });
   };
 
   on('GET /livez', {

@@ -7,8 +7,8 @@ export async function pageOf(query: string, group?: string): Promise<Pick<Instan
   try {
     return await get<InstancePage>(inGroup(`/instances?${query}`, group));
   } catch (error) {
-    if (isPaxmeshError(error, 'instance-lost')) return { items: [], next: Number(error.facts['next']) };
+    if (isPaxmeshError(error, 'instance-lost')) return { items: [], next: Number(error.details['next']) };
     if (!isPaxmeshError(error, 'instance-trimmed')) throw error;
-    return { items: [], next: Number(error.facts['firstKept']) };
+    return { items: [], next: Number(error.details['firstKept']) };
   }
 }

@@ -39,7 +39,7 @@ async function readView(name: string, wanted: number | null): Promise<View> {
   const { items, revision } = await read('earliest', 1).catch(async (error: unknown) => {
     if (!isPaxmeshError(error, 'instance-lost')) throw error;
     // A lost first value must not hide the newest ones.
-    return { ...(await read('now', 1)), items: [{ revision: Number(error.facts['revision']) }] };
+    return { ...(await read('now', 1)), items: [{ revision: Number(error.details['revision']) }] };
   });
   const earliest = items[0]?.revision;
   if (earliest !== undefined)

@@ -30,7 +30,7 @@ try {
   }
 } catch (error) {
   if (!(error instanceof PaxmeshError) || error.code !== 'instance-trimmed') throw error;
-  const { requested, firstKept } = error.facts;
+  const { requested, firstKept } = error.details;
   console.error(
     `entries may be missing: the cluster has deleted its log from instance ${requested} up to ${firstKept}`,
   );

@@ -37,7 +37,7 @@ everything it has started are stopped. PAXMESH_FENCE is the fence of the lock.`,
       return isPaxmeshError(error, 'lock-held') ? error : refuse(error);
     });
     if (held instanceof PaxmeshError) {
-      process.stderr.write(`paxmesh: the lock ${name} is held by ${held.facts['owner']}\n`);
+      process.stderr.write(`paxmesh: the lock ${name} is held by ${held.details['owner']}\n`);
       process.exitCode = NOT_GRANTED;
       return;
     }

@@ -57,12 +57,12 @@ function explainRefusal(error: unknown): never {
 /** Returns the answer of the machine. The headers tell how fresh it is. */
 export async function ask(
   machine: string,
-  question: unknown,
+  query: unknown,
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<unknown> {
   const options = request.query as ReadOptions;
-  const { answer, instanceId, read } = await request.group.machines.query(machine, question, options);
+  const { answer, instanceId, read } = await request.group.machines.query(machine, query, options);
   reply.header('paxmesh-read', read).header('paxmesh-instance', instanceId);
   return answer;
 }
@@ -70,12 +70,12 @@ export async function ask(
 /** The same for one thing. Throws key-not-found with this detail when there is none. */
 export async function find(
   machine: string,
-  question: unknown,
+  query: unknown,
   missing: string,
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<unknown> {
-  const found = await ask(machine, question, request, reply);
+  const found = await ask(machine, query, request, reply);
   if (found === null) throw new PaxmeshError('key-not-found', missing);
   return found;
 }

@@ -1,7 +1,7 @@
 // Log lines for people. Programs get JSON lines.
 import { styleText } from 'node:util';
 
-/** A line of a node's log. Further members are facts of the note. */
+/** A line of a node's log. `note` is the name of the event, and further members are its fields. */
 export interface LogEntry {
   readonly level: number;
   readonly time?: number;
@@ -15,7 +15,7 @@ export interface LogEntry {
 /** Members that every line has, or that are printed elsewhere. */
 const SKIPPED = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'note', 'detail', 'reason', 'err']);
 
-/** Returns what happened, its facts as `name=value`, and the reason. */
+/** Returns what happened, its fields as `name=value`, and the reason. */
 export function describeEntry(entry: LogEntry): string {
   const {
     err,
@@ -26,10 +26,10 @@ export function describeEntry(entry: LogEntry): string {
     readonly reason?: unknown;
     readonly err?: { readonly message?: unknown };
   };
-  const facts = Object.entries(entry)
+  const fields = Object.entries(entry)
     .filter(([name, value]) => !SKIPPED.has(name) && value !== null)
     .map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`);
-  return [entry.note ?? entry.msg, ...facts].join(' ') + (detail === undefined ? '' : `: ${detail}`);
+  return [entry.note ?? entry.msg, ...fields].join(' ') + (detail === undefined ? '' : `: ${detail}`);
 }
 
 interface Destination {

@@ -1,4 +1,4 @@
-// The contract of a machine of bytes, as users write it (docs/byte-machines.md). All nodes apply the same commands in the same
+// The contract of a low-level machine, as users write it (docs/byte-machines.md). All nodes apply the same commands in the same
 // order, each exactly once. A machine gets its own copy of each command, and the engine copies whatever a machine returns.
 import type { InstanceId, Millis } from '../core/ids.js';
 import type { Encoding, ProposalId } from './format/command.js';
@@ -50,7 +50,7 @@ export interface QueryContext {
 /** The caller gets command-rejected, with the reason as its message. */
 export interface Rejected {
   readonly rejected: string;
-  /** JSON for the caller's `error.facts`. */
+  /** JSON for the member `facts` of the HTTP response. A client has it in `error.details`. */
   readonly facts?: Readonly<Record<string, unknown>>;
 }
 

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 /** What a call does to the thing that it names. */
 export type Kind = 'read' | 'write' | 'swap' | 'add' | 'append' | 'lock' | 'unlock';
 
-export interface Facts {
+export interface Details {
   readonly value?: string | number | null;
   readonly expected?: string | null;
   /** Whether a swap found the expected value. */
@@ -17,15 +17,15 @@ export interface Facts {
   readonly order?: string;
 }
 
-export type Note =
+export type HistoryEvent =
   | ({
       readonly type: 'call';
       readonly op: string;
       readonly kind: Kind;
       readonly of: string;
       readonly at?: number;
-    } & Facts)
-  | ({ readonly type: 'end'; readonly op: string } & Facts)
+    } & Details)
+  | ({ readonly type: 'end'; readonly op: string } & Details)
   | { readonly type: 'none'; readonly op: string; readonly code: string | undefined }
   | { readonly type: 'problem'; readonly text: string };
 
@@ -38,7 +38,7 @@ export interface State {
   readonly sold: number;
 }
 
-export interface Operation extends Facts {
+export interface Operation extends Details {
   readonly by: string;
   readonly kind: Kind;
   readonly of: string;
@@ -58,16 +58,19 @@ export function readHistory(directory: string): History {
   for (const file of readdirSync(directory)) {
     // A server that was killed may have left half a line.
     for (const line of readFileSync(join(directory, file), 'utf8').split('\n').slice(0, -1)) {
-      const { by, at, type, ...note } = JSON.parse(line) as Note & { readonly by: string; readonly at: number };
-      if (type === 'problem') problems.push((note as { readonly text: string }).text);
+      const { by, at, type, ...event } = JSON.parse(line) as HistoryEvent & {
+        readonly by: string;
+        readonly at: number;
+      };
+      if (type === 'problem') problems.push((event as { readonly text: string }).text);
       else if (type === 'call')
-        operations.set((note as Operation & { op: string }).op, { by, call: at, ...note } as never);
+        operations.set((event as Operation & { op: string }).op, { by, call: at, ...event } as never);
       else {
-        const { op, ...facts } = note as { readonly op: string } & Facts;
+        const { op, ...details } = event as { readonly op: string } & Details;
         const operation = operations.get(op);
         assert.ok(operation !== undefined, `${op} ended without a beginning`);
         if (type === 'none') operations.delete(op);
-        else operations.set(op, { ...operation, ...facts, return: at });
+        else operations.set(op, { ...operation, ...details, return: at });
       }
     }
   }

@@ -52,7 +52,7 @@ test('when a token is removed, everything that used it says so, and the process 
 
   const paxmesh = new Paxmesh({ urls: url, token });
   const failed: string[] = [];
-  const note = (what: string) => (error: unknown) => {
+  const recordError = (what: string) => (error: unknown) => {
     failed.push(isPaxmeshError(error) ? `${what}: ${error.code}` : String(error));
   };
   const { warn } = console;
@@ -61,13 +61,13 @@ test('when a token is removed, everything that used it says so, and the process 
     new Promise((resolve) => signal.addEventListener('abort', resolve));
   try {
     paxmesh.lead('alone', untilLost);
-    paxmesh.lead('strict', untilLost, { onError: (error) => Promise.reject(error) }).catch(note('lead'));
+    paxmesh.lead('strict', untilLost, { onError: (error) => Promise.reject(error) }).catch(recordError('lead'));
     const read = async (stream: AsyncIterable<unknown>) => {
       for await (const _ of stream);
     };
-    read(paxmesh.kv.watch()).catch(note('watch'));
-    read(paxmesh.follow()).catch(note('follow'));
-    await paxmesh.kv.mirror('', { onError: note('mirror') });
+    read(paxmesh.kv.watch()).catch(recordError('watch'));
+    read(paxmesh.follow()).catch(recordError('follow'));
+    await paxmesh.kv.mirror('', { onError: recordError('mirror') });
     assert.equal((await fetch(`${url}/v1/tokens?name=app`, { method: 'DELETE', headers })).status, 204);
     await eventually('all have said it', () => failed.length === 5);
   } finally {

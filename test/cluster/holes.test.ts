@@ -40,7 +40,7 @@ test('one bad bit costs one value, in reads, feeds, backups and restores, until 
   await restart();
   await restart(() => replaceIn(store, 'fragile-0', 'fragile-1'));
 
-  const facts = { requested: hole, next: hole + 1 };
+  const details = { requested: hole, next: hole + 1 };
   const answer = await fetch(`${node.url}/v1/groups/main/instances/${hole}`);
   const { code, next } = (await answer.json()) as Record<string, unknown>;
   assert.deepEqual([answer.status, code, next], [410, 'instance-lost', hole + 1]);
@@ -49,7 +49,7 @@ test('one bad bit costs one value, in reads, feeds, backups and restores, until 
   const follow = async () => {
     for await (const { values } of client.follow({ from: 'earliest' })) followed.push(values[0]?.value);
   };
-  await assert.rejects(follow(), { code: 'instance-lost', facts });
+  await assert.rejects(follow(), { code: 'instance-lost', details });
   const watch = async () => {
     for await (const { value } of stream.watch()) followed.push(value);
   };

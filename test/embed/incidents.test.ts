@@ -12,8 +12,8 @@ import type { ReadyCheck } from '../../src/engine/views.js';
 
 test('what is wrong with a node is one line in its log, however many groups it affects and however often it returns', () => {
   const lines: string[] = [];
-  const note = (level: string) => (_: unknown, text: string) => void lines.push(`${level} ${text}`);
-  const incidents = new Incidents({ info: note('info'), warn: note('warn'), error: note('error') } as never);
+  const logAt = (level: string) => (_: unknown, text: string) => void lines.push(`${level} ${text}`);
+  const incidents = new Incidents({ info: logAt('info'), warn: logAt('warn'), error: logAt('error') } as never);
   const down = ['main', 'orders'].map((group): ReadyCheck => {
     return { name: `${group}/quorum`, ok: false, code: 'no-quorum', detail: 'b and c are down; start one of them' };
   });

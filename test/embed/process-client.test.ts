@@ -55,12 +55,12 @@ test('calls to the own node share no objects with the state, and are checked lik
 
 test('the own node gets arguments as JSON would bring them', async () => {
   await using node = await createTestNode({
-    machines: [{ name: 'echo', apply: () => ({ result: null }), query: (question) => [typeof question, question] }],
+    machines: [{ name: 'echo', apply: () => ({ result: null }), query: (query) => [typeof query, query] }],
   });
   const echo = node.machine('echo');
-  const question = { seat: 1 };
-  const answer = echo.read(question as never);
-  question.seat = 2;
+  const query = { seat: 1 };
+  const answer = echo.read(query as never);
+  query.seat = 2;
   assert.deepEqual(await answer, ['object', { seat: 1 }]);
   assert.deepEqual(await echo.read(writtenAs('text')), ['string', 'text']);
   await kv.put(writtenAs('id'), 1);

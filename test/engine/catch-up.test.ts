@@ -38,7 +38,7 @@ async function catchUp(cluster: Cluster, afterMs = 0): Promise<void> {
   await cluster.until('c has all', () => isDone() && cluster.group('c').status().missingBytes === 0);
 }
 
-const hasInstalled = ({ notes }: Cluster) => notes.some(({ name, node }) => name === 'installed' && node === 'c');
+const hasInstalled = ({ events }: Cluster) => events.some(({ name, node }) => name === 'installed' && node === 'c');
 
 /** Returns the instances or blocks that were sent to c more than once in messages of this type. */
 function repeated({ sent }: Cluster, type: SentMessage['message']['type']): readonly number[] {
@@ -105,7 +105,7 @@ test('no page of the log is sent twice over a slow link, not even by another pee
   const first = await post(cluster, 8, MEGABYTE);
   bytesPerMs = 300;
   await catchUp(cluster, 30_000);
-  // Each peer answers the first question, which it gets when it connects.
+  // Each peer answers the first request, which it gets when it connects.
   assert.deepEqual(repeated(cluster, 'teach'), [first]);
 });
 

@@ -40,8 +40,8 @@ test('nodes take checkpoints automatically and trim the log to the agreed retent
     await assert.rejects(group.log.instance(0), (error: PaxmeshError) => {
       return (
         error.code === 'instance-trimmed' &&
-        error.facts.firstKept === group.log.firstKept &&
-        error.facts.checkpoint !== null
+        error.details.firstKept === group.log.firstKept &&
+        error.details.checkpoint !== null
       );
     });
   }

@@ -37,7 +37,7 @@ class Compared {
 
   /** With whom this node differed, and whose state a majority had. */
   get differences(): readonly unknown[] {
-    return this.group.notes.map(({ facts }) => [facts['peer'], facts['majority']]);
+    return this.group.events.map(({ fields }) => [fields['peer'], fields['majority']]);
   }
 
   get isHalted(): boolean {
@@ -68,8 +68,8 @@ test('a node that differs says which state machine does, and what the checksums 
   node.applies();
   node.hears('b', 2, AT, 'm');
   node.hears('c', 2, AT, 'm');
-  const facts = { instance: AT, peer: 'b', machines: 'm', mine: 1, theirs: 2, majority: 'theirs' };
-  assert.deepEqual(node.group.notes.at(-1)?.facts, facts);
+  const fields = { instance: AT, peer: 'b', machines: 'm', mine: 1, theirs: 2, majority: 'theirs' };
+  assert.deepEqual(node.group.events.at(-1)?.fields, fields);
   const { difference } = node.group.components.health;
   assert.deepEqual(difference?.peers, ['b', 'c']);
 });

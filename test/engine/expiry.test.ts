@@ -12,8 +12,8 @@ const put = async (cluster: Cluster, key: string, ttlMs: number): Promise<void> 
 };
 
 async function keysOf(cluster: Cluster, id: string, read?: 'local'): Promise<readonly string[]> {
-  const question = { op: 'list', prefix: '', after: null, limit: 1000 };
-  const { answer } = await cluster.result(cluster.group(id).machines.query('kv', question, { read }));
+  const query = { op: 'list', prefix: '', after: null, limit: 1000 };
+  const { answer } = await cluster.result(cluster.group(id).machines.query('kv', query, { read }));
   return (answer as { items: { key: string }[] }).items.map(({ key }) => key);
 }
 

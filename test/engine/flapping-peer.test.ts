@@ -5,7 +5,7 @@ import { loneNode } from './single-node.js';
 test('a peer that comes and goes all the time is worth one warning, and a restarted one is not', async () => {
   const warnings: unknown[] = [];
   const { node, hear } = await loneNode({
-    trace: ({ name, facts }) => void (name === 'peer-flaps' && warnings.push(facts['peer'])),
+    trace: ({ name, fields }) => void (name === 'peer-flaps' && warnings.push(fields['peer'])),
   });
   const restart = (id: string, times: number) => {
     for (let count = 0; count < times; count++) {

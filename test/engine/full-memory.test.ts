@@ -157,8 +157,8 @@ test('the events of removed jobs leave memory for everything else, however many 
     await cluster.run(100);
   }
   const eventsOf = async (queue: number) => {
-    const question = JSON.stringify(['events', `bull:${queue}`, '0']);
-    return (await cluster.result(cluster.group('a').machines.query('job', question))).answer;
+    const query = JSON.stringify(['events', `bull:${queue}`, '0']);
+    return (await cluster.result(cluster.group('a').machines.query('job', query))).answer;
   };
   assert.equal(await eventsOf(0), null, 'the oldest events are gone');
   assert.notEqual(await eventsOf(29), null, 'the newest are there');

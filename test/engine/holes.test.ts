@@ -68,7 +68,7 @@ async function mustWaitForMembers(cluster: Cluster, id: NodeId, instance: Instan
   assert.equal(await answerFor(cluster, id, instance), 'catching-up');
   cluster.isLost = () => false;
   await cluster.until(`${id} has the value`, () => cluster.disk(id).record(instance) !== undefined);
-  assert.ok(cluster.notes.every(({ name }) => name !== 'values-lost'));
+  assert.ok(cluster.events.every(({ name }) => name !== 'values-lost'));
 }
 
 test('a node with a new disk reports no loss while its checkpoint lists it as the only member', async () => {
@@ -338,7 +338,7 @@ test('a stream only lacks its lost values, even if they had the instances of the
     while (seen.length < 300) {
       const [page] = await cluster.answers([pageOf(stream, { revision: seen.length + 1, instance: 0 }, limit, log)]);
       if (page?.status === 'fulfilled') seen.push(...page.value.map(({ valueJson }) => Number(valueJson)));
-      else seen.push(`${page?.reason.code} ${page?.reason.facts.revision}`);
+      else seen.push(`${page?.reason.code} ${page?.reason.details.revision}`);
     }
     const revisions = Array.from({ length: 300 }, (_, at) => at + 1);
     assert.deepEqual(
@@ -349,6 +349,6 @@ test('a stream only lacks its lost values, even if they had the instances of the
   // A start at a time, or at `earliest`, only has an instance.
   for (const revision of lost) {
     const [page] = await cluster.answers([pageOf(stream, { revision: 1, instance: instances[revision] ?? 0 }, 1, log)]);
-    assert.equal(page?.status === 'rejected' && page.reason.facts.revision, revision);
+    assert.equal(page?.status === 'rejected' && page.reason.details.revision, revision);
   }
 });

@@ -22,7 +22,7 @@ for (const leaseMs of [1000, 10_000, 45_000, 3_600_000]) {
     const [voter = ''] = cluster.others;
     cluster.failNextCommit(voter, 'before');
     await cluster.run(MINUTE_MS - 3000);
-    assert.ok(cluster.notes.some(({ node, name }) => node === voter && name === 'store-failed'));
+    assert.ok(cluster.events.some(({ node, name }) => node === voter && name === 'store-failed'));
   });
 }
 

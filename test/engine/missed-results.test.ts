@@ -28,8 +28,8 @@ async function skipped(commands: readonly NewCommand[], isLost = (_: SentMessage
 }
 
 const summary = (answer: Committed | Error | undefined) => {
-  const { code, outcome, facts } = answer as PaxmeshError;
-  return [code, outcome, facts?.['instanceId'], facts?.['index']];
+  const { code, outcome, details } = answer as PaxmeshError;
+  return [code, outcome, details?.['instanceId'], details?.['index']];
 };
 
 test('callers learn from the kept log where their commands are, and whether they were applied', async () => {

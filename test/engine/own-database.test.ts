@@ -217,7 +217,7 @@ test('a machine that gets its first command after the last checkpoint applies it
   cluster.kill('c');
   for (let count = 0; count < 2 * KEEP; count++) await cluster.result(cluster.group('a').proposals.submit(filler));
   await cluster.startNode('c');
-  await cluster.until('c has a checkpoint of a peer', () => cluster.notes.some(({ name }) => name === 'installed'));
+  await cluster.until('c has a checkpoint of a peer', () => cluster.events.some(({ name }) => name === 'installed'));
   await world.say('one');
   await world.agree(['one']);
   cluster.kill('c');

@@ -37,10 +37,10 @@ describe('the answer to a proposal', () => {
     assert.deepEqual(repeat, { instanceId: 4, index: 1, result: null, replayed: true });
   });
 
-  it('repeats a refusal with all its facts', () => {
+  it('repeats a refusal with all its details', () => {
     const first = errorOf(() => committedOf([at(4, 1, failed)]));
     const again = errorOf(() => committedOf([at(9, 0, repeatOf(at(4, 1, failed)))]));
-    assert.deepEqual([first.code, first.facts, first.message], [again.code, again.facts, again.message]);
+    assert.deepEqual([first.code, first.details, first.message], [again.code, again.details, again.message]);
     assert.deepEqual([first.replayed, again.replayed], [false, true]);
   });
 

@@ -59,7 +59,7 @@ test('the cluster switches when all nodes have had the new release for the pause
   await cluster.run(1000 + LEASE_MS);
   for (const id of cluster.ids) assert.deepEqual(view(id), { used: 2, newest: 2, waitsFor: [], switchInMs: null });
   await deploy('a', 2);
-  const told = cluster.notes.filter(({ name }) => name === 'protocol-switched').map(({ node }) => node);
+  const told = cluster.events.filter(({ name }) => name === 'protocol-switched').map(({ node }) => node);
   assert.deepEqual(told.sort(), ['a', 'b', 'c']);
 });
 

@@ -15,7 +15,7 @@ import { MemoryBudget, UNLIMITED } from '../../src/engine/loop/memory-budget.js'
 import { StoreCapacity } from '../../src/engine/loop/store-capacity.js';
 import { WorkBudget } from '../../src/engine/loop/work-budget.js';
 import type { PeerMessage } from '../../src/engine/messages.js';
-import type { Clock, PeerAddress, TraceNote, Transport } from '../../src/engine/ports.js';
+import type { Clock, PeerAddress, TraceEvent, Transport } from '../../src/engine/ports.js';
 import { unpackBatch } from '../../src/state/format/batch.js';
 import type { Command } from '../../src/state/format/command.js';
 import type { GroupLimits } from '../../src/state/limits.js';
@@ -84,7 +84,7 @@ export class TestGroup {
   readonly refusals = new Map<NodeId, string>();
   readonly sent: { readonly to: NodeId; readonly message: PeerMessage }[] = [];
   readonly inputs: Input[] = [];
-  readonly notes: TraceNote[] = [];
+  readonly events: TraceEvent[] = [];
   readonly invited: NodeId[] = [];
   readonly errors: unknown[] = [];
   /** Called with each message after it was recorded. */
@@ -153,7 +153,7 @@ export class TestGroup {
           });
         },
       },
-      trace: (note) => this.notes.push(note),
+      trace: (event) => this.events.push(event),
       masterCounts: new MasterCounts(),
       membersChanged: () => {},
       invite: (peer) => {
@@ -219,7 +219,7 @@ export class TestGroup {
   }
 
   names(): readonly string[] {
-    return this.notes.map(({ name }) => name);
+    return this.events.map(({ name }) => name);
   }
 }
 

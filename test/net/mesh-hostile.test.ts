@@ -92,8 +92,8 @@ describe('the mesh and misbehaving peers', () => {
     const peer = await raw().open();
     peer.socket.send(NOISE);
     await peer.closing();
-    assert.equal(node.notes.filter(({ name }) => name === 'mesh-refused').length, 1);
-    assert.equal(JSON.stringify(node.notes).includes(SECRET), false);
+    assert.equal(node.events.filter(({ name }) => name === 'mesh-refused').length, 1);
+    assert.equal(JSON.stringify(node.events).includes(SECRET), false);
   });
 
   test('a damaged, forged or replayed frame is closed with 4400, and other links stay', async () => {
@@ -191,7 +191,7 @@ describe('the mesh and misbehaving peers', () => {
     silent.socket.pause();
     await until('the silent one is given up', () => !node.transport.isConnected('x'));
     assert.ok(node.transport.isConnected('p'));
-    assert.ok(node.notes.some(({ name, facts }) => name === 'mesh-down' && facts['reason'] === 'silent'));
+    assert.ok(node.events.some(({ name, fields }) => name === 'mesh-down' && fields['reason'] === 'silent'));
     await unharmed(good);
   });
 
@@ -226,7 +226,7 @@ describe('the mesh and misbehaving peers', () => {
     const peer = await raw().open();
     peer.socket.send(Buffer.alloc(FRAME_BYTES_MAX - 1));
     await peer.closing();
-    const refusals = node.notes.filter(({ name }) => name === 'mesh-refused').map(({ facts }) => facts['reason']);
+    const refusals = node.events.filter(({ name }) => name === 'mesh-refused').map(({ fields }) => fields['reason']);
     assert.deepEqual(refusals, ['more than 4096 bytes without a proof']);
     await unharmed(good);
   });
@@ -273,10 +273,10 @@ describe('the mesh and misbehaving peers', () => {
       { id: 'z4', url: `http://user:password@${urlOf(trap).slice(7)}` },
     ]);
     await until('all have failed', () =>
-      ['z1', 'z2', 'z3', 'z4'].every((id) => node.notes.some(({ facts }) => facts['who'] === id)),
+      ['z1', 'z2', 'z3', 'z4'].every((id) => node.events.some(({ fields }) => fields['who'] === id)),
     );
     assert.equal(knocks, 0);
-    assert.equal(JSON.stringify(node.notes).includes('password@'), false);
+    assert.equal(JSON.stringify(node.events).includes('password@'), false);
   });
 
   test('a connection that is cut during the upgrade does no harm', async () => {

@@ -6,7 +6,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import fp from 'fastify-plugin';
 import { type ClientOptions, WebSocket } from 'ws';
 import websocket from '../../plugins/websocket.js';
-import type { TraceNote } from '../../src/engine/ports.js';
+import type { TraceEvent } from '../../src/engine/ports.js';
 import { BUFFER_BYTES } from '../../src/net/limits.js';
 import { Mesh } from '../../src/net/mesh.js';
 import meshPlugin from '../../src/node/http/mesh.js';
@@ -19,7 +19,7 @@ interface Served {
   readonly app: FastifyInstance;
   readonly mesh: Mesh;
   readonly heard: Recorder;
-  readonly notes: TraceNote[];
+  readonly events: TraceEvent[];
   readonly url: string;
 }
 
@@ -41,7 +41,7 @@ describe('the mesh plugin', () => {
   async function serve(id: string, isSecure: boolean, tls?: SecureContextOptions, requestCert = true): Promise<Served> {
     const https = { ...cluster, requestCert, rejectUnauthorized: false };
     const app = isSecure ? (Fastify({ https }) as unknown as FastifyInstance) : Fastify();
-    const notes: TraceNote[] = [];
+    const events: TraceEvent[] = [];
     const mesh = new Mesh({
       id,
       store: `store-of-${id}`,
@@ -53,7 +53,7 @@ describe('the mesh plugin', () => {
       protocol: () => 1,
       frameBytesMax: FRAME_BYTES_MAX,
       bufferBytesMax: BUFFER_BYTES,
-      trace: (note) => notes.push(note),
+      trace: (event) => events.push(event),
       onFatal: assert.ifError,
       ...(tls === undefined ? {} : { tls: () => tls }),
     });
@@ -63,7 +63,7 @@ describe('the mesh plugin', () => {
     const heard = new Recorder();
     mesh.listen(heard);
     const url = await app.listen({ host: '127.0.0.1', port: 0 });
-    const node = { app, mesh, heard, notes, url };
+    const node = { app, mesh, heard, events, url };
     served.push(node);
     return node;
   }
@@ -112,7 +112,7 @@ describe('the mesh plugin', () => {
     const b = await serve('b', true, cluster);
     const a = await serve('a', true, { ...cluster, ca: STRANGER_CERTIFICATE });
     a.mesh.setPeers([{ id: 'b', url: b.url }]);
-    await until('it says so', () => a.notes.some(({ name }) => name === 'mesh-dial-failed'));
+    await until('it says so', () => a.events.some(({ name }) => name === 'mesh-dial-failed'));
     assert.deepEqual([...a.heard.events, ...b.heard.events], []);
   });
 

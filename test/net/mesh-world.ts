@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket, WebSocketServer } from 'ws';
-import type { TraceNote } from '../../src/engine/ports.js';
+import type { TraceEvent } from '../../src/engine/ports.js';
 import { FrameDecoder, FrameEncoder, type FrameEntry } from '../../src/net/codec/frame.js';
 import { Handshake, type HandshakeSelf, type Session, stretchSecret } from '../../src/net/handshake.js';
 import { BUFFER_BYTES } from '../../src/net/limits.js';
@@ -27,7 +27,7 @@ export function keyOf(secret: string): Buffer {
 export class MeshNode {
   readonly transport: Mesh;
   readonly heard = new Recorder();
-  readonly notes: TraceNote[] = [];
+  readonly events: TraceEvent[] = [];
   readonly fatal: unknown[] = [];
   readonly store: string;
   readonly port: number;
@@ -50,7 +50,7 @@ export class MeshNode {
       protocol: () => 1,
       frameBytesMax: FRAME_BYTES_MAX,
       bufferBytesMax: BUFFER_BYTES,
-      trace: (note) => this.notes.push(note),
+      trace: (event) => this.events.push(event),
       onFatal: (error) => this.fatal.push(error),
       ...changes,
     });

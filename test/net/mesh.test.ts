@@ -4,7 +4,7 @@ import { afterEach, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { InvariantBroken } from '../../src/core/invariant.js';
-import type { TraceNote } from '../../src/engine/ports.js';
+import type { TraceEvent } from '../../src/engine/ports.js';
 import { HEARTBEAT_MS, RECONNECT_MS, SILENCE_MS_MAX } from '../../src/net/limits.js';
 import type { MeshOptions } from '../../src/net/mesh.js';
 import { ask } from '../../src/testing/conformance/transport.js';
@@ -58,7 +58,7 @@ describe('the mesh', () => {
   }
 
   function roleOf(node: MeshNode): unknown {
-    return node.notes.filter(({ name }) => name === 'mesh-up').at(-1)?.facts['role'];
+    return node.events.filter(({ name }) => name === 'mesh-up').at(-1)?.fields['role'];
   }
 
   /** Returns the incarnation of a node, as its peers see it. */
@@ -85,7 +85,7 @@ describe('the mesh', () => {
 
   test('a node that sends much as soon as it is linked keeps the link', async () => {
     const batch = new Uint8Array(200_000);
-    const greet = ({ name }: TraceNote): void => {
+    const greet = ({ name }: TraceEvent): void => {
       if (name !== 'mesh-up') return;
       b.transport.send('a', 'main', { type: 'forward', id: 1, waitMs: 1, wantsOutcomes: false, batch });
       b.transport.flush();
@@ -94,7 +94,7 @@ describe('the mesh', () => {
     introduce(a, b);
     await until('it arrives', () => a.heard.got.length > 0);
     assert.deepEqual(a.heard.events, ['connected b']);
-    assert.ok(a.notes.every(({ name }) => name !== 'mesh-down'));
+    assert.ok(a.events.every(({ name }) => name !== 'mesh-down'));
   });
 
   test('two nodes that dial each other at the same time keep the same one of the two links', async () => {
@@ -143,10 +143,10 @@ describe('the mesh', () => {
     const second = await start('c');
     second.transport.setPeers([b.address]);
     for (const node of [b, c, second]) {
-      await until('it is logged', () => node.notes.some(({ name }) => name === 'duplicate-node-id'));
-      const { facts } = node.notes.find(({ name }) => name === 'duplicate-node-id') ?? {};
+      await until('it is logged', () => node.events.some(({ name }) => name === 'duplicate-node-id'));
+      const { fields } = node.events.find(({ name }) => name === 'duplicate-node-id') ?? {};
       assert.match(
-        String(facts?.['detail']),
+        String(fields?.['detail']),
         /^another process uses the node id c \(connected from .*127\.0\.0\.1[:\d]*\); stop/,
       );
     }
@@ -168,7 +168,7 @@ describe('the mesh', () => {
   test('a peer is followed to its new address', async () => {
     const [a, b] = [await start('a'), await start('b')];
     a.transport.setPeers([{ id: 'b', url: 'http://127.0.0.1:1' }]);
-    await until('the dial has failed', () => a.notes.some(({ name }) => name === 'mesh-dial-failed'));
+    await until('the dial has failed', () => a.events.some(({ name }) => name === 'mesh-dial-failed'));
     a.transport.setPeers([b.address]);
     await linked(a, b);
   });
@@ -176,16 +176,16 @@ describe('the mesh', () => {
   test('there is no warning about a peer that is not up in the first seconds', async () => {
     const a = await start('a');
     a.transport.setPeers([{ id: 'b', url: 'http://127.0.0.1:1' }]);
-    await until('the dial has failed', () => a.notes.length > 0);
-    assert.deepEqual([a.notes[0]?.name, a.notes[0]?.level], ['mesh-dial-failed', 'debug']);
+    await until('the dial has failed', () => a.events.length > 0);
+    assert.deepEqual([a.events[0]?.name, a.events[0]?.level], ['mesh-dial-failed', 'debug']);
   });
 
   test('a peer that is still starting says so', async () => {
     const [a, b] = [await start('a'), await MeshNode.start('b')];
     nodes.push(b);
     a.transport.setPeers([b.address]);
-    await until('the dial has failed', () => a.notes.length > 0);
-    assert.equal(a.notes[0]?.facts['reason'], 'not ready');
+    await until('the dial has failed', () => a.events.length > 0);
+    assert.equal(a.events[0]?.fields['reason'], 'not ready');
   });
 
   test('a copy of a member is refused while the member is down, wherever it claims to be', async () => {
@@ -214,7 +214,7 @@ describe('the mesh', () => {
     const [attempt] = (await once(starting, 'connection')) as [WebSocket];
     await assert.rejects(connect, /4409/);
     attempt.terminate();
-    await until('the attempt has failed', () => b.notes.some(({ name }) => name === 'mesh-dial-failed'));
+    await until('the attempt has failed', () => b.events.some(({ name }) => name === 'mesh-dial-failed'));
     await assert.rejects(connect, /4409/);
   });
 
@@ -259,7 +259,7 @@ describe('the mesh', () => {
     const [a, x] = [await start('a'), await start('x')];
     a.transport.setPeers([{ id: 'b', url: x.address.url }]);
     await until('it says so', () =>
-      a.notes.some(({ facts }) => String(facts['reason']).includes('x answers at the address of')),
+      a.events.some(({ fields }) => String(fields['reason']).includes('x answers at the address of')),
     );
     assert.deepEqual([...a.heard.events, ...x.heard.events], []);
   });
@@ -273,7 +273,7 @@ describe('the mesh', () => {
     await sleep(2 * RECONNECT_MS);
     assert.equal(a.transport.traffic.size, 0);
     assert.deepEqual(
-      a.notes.map(({ name }) => name),
+      a.events.map(({ name }) => name),
       ['mesh-up', 'mesh-down'],
     );
   });
@@ -331,9 +331,9 @@ describe('the mesh', () => {
     const b = await start('b', { capabilities: { valueBytesMax: 1 } });
     introduce(a, b);
     await linked(a, b);
-    const detail = a.notes.find(({ name }) => name === 'value-limits-differ')?.facts['detail'];
+    const detail = a.events.find(({ name }) => name === 'value-limits-differ')?.fields['detail'];
     assert.equal(detail, 'PAXMESH_VALUE_BYTES_MAX is 1 on b and 20 here; give all members the same value');
-    assert.ok(b.notes.some(({ name }) => name === 'value-limits-differ'));
+    assert.ok(b.events.some(({ name }) => name === 'value-limits-differ'));
   });
 
   test('a node that was paused does not close its links for silence', async () => {
@@ -410,7 +410,7 @@ describe('the mesh', () => {
     a.transport.disconnect('b');
     await until('the link is gone', () => !a.transport.isConnected('b') && !b.transport.isConnected('a'));
     await until('the next handshake is refused', () =>
-      [...a.notes, ...b.notes].some(({ facts }) => String(facts['reason']).includes('another cluster')),
+      [...a.events, ...b.events].some(({ fields }) => String(fields['reason']).includes('another cluster')),
     );
     assert.equal(a.transport.isConnected('b'), false);
   });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { TraceNote } from '../../src/engine/ports.js';
+import type { TraceEvent } from '../../src/engine/ports.js';
 import { Certificates } from '../../src/node/certificates.js';
 import { loadTls, type TlsFiles } from '../../src/node/config/parsers.js';
 import { NODE_CERTIFICATE, NODE_KEY, STRANGER_CERTIFICATE, STRANGER_KEY } from '../net/certificates.js';
@@ -14,9 +14,9 @@ const paths = { cert: join(directory, 'cert.pem'), key: join(directory, 'key.pem
 test('renewed files are used when certificate and key fit together, and until then the old ones', () => {
   writeFileSync(paths.cert, NODE_CERTIFICATE);
   writeFileSync(paths.key, NODE_KEY);
-  const notes: TraceNote[] = [];
+  const events: TraceEvent[] = [];
   const used: TlsFiles[] = [];
-  const certificates = new Certificates(loadTls(paths), (note) => notes.push(note));
+  const certificates = new Certificates(loadTls(paths), (event) => events.push(event));
   certificates.watch((files) => used.push(files));
   try {
     // Programs such as cp empty a file before they write it.
@@ -34,7 +34,7 @@ test('renewed files are used when certificate and key fit together, and until th
     );
     assert.equal(certificates.client.cert, STRANGER_CERTIFICATE);
     assert.deepEqual(
-      notes.map(({ name }) => name),
+      events.map(({ name }) => name),
       ['certificate-refused', 'certificate-renewed'],
     );
   } finally {

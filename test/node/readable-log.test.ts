@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readableLog } from '../../src/node/readable-log.js';
 
-test('a log line in a terminal has the time, the level, what happened, its facts and the reason', () => {
+test('a log line in a terminal has the time, the level, what happened, its fields and the reason', () => {
   const lines: string[] = [];
   const log = readableLog({ write: (line) => lines.push(line) }, false);
   const every = { time: Date.UTC(2026, 0, 1), pid: 7, hostname: 'h' };

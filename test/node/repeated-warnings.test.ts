@@ -7,9 +7,9 @@ test('an outage of a day is a few lines, and the next one is told at once', ({ m
   let now = 0;
   mock.method(performance, 'now', () => now);
   const written: unknown[] = [];
-  const warnings = new RepeatedWarnings(({ facts }) => void written.push(facts['suppressed'] ?? facts['who']));
+  const warnings = new RepeatedWarnings(({ fields }) => void written.push(fields['suppressed'] ?? fields['who']));
   const fail = (who: string) =>
-    warnings.note({ name: 'mesh-dial-failed', level: 'warn', facts: { who, reason: `no answer after ${now} ms` } });
+    warnings.add({ name: 'mesh-dial-failed', level: 'warn', fields: { who, reason: `no answer after ${now} ms` } });
   for (; now < 86_400_000; now += 2000) fail('b');
   assert.equal(written[0], 'b');
   assert.ok(written.length > 10 && written.length < 40, `${written.length} lines`);

@@ -173,9 +173,9 @@ export class ServedNode {
       return submitEach(commands, options);
     };
     const query = machines.query.bind(machines);
-    machines.query = (name, question, options, copy) => {
+    machines.query = (name, given, options, copy) => {
       this.reads.push(options);
-      return query(name, question, options, copy);
+      return query(name, given, options, copy);
     };
     const page = log.page.bind(log);
     log.page = (...args) => {

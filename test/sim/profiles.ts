@@ -162,7 +162,7 @@ const DRAWS = {
     isolateEveryMs: random.between(300, 900),
     crashEveryMs: random.between(60, 250),
   }),
-  // A node without a vote depends on what others tell it, and for a while its questions are lost.
+  // A node without a vote depends on what others tell it, and for a while its requests are lost.
   'muted-learner': (swarm) => ({
     ...swarm,
     nodes: 3,

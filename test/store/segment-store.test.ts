@@ -217,7 +217,7 @@ describe('segments: space', () => {
   });
 });
 
-/** A slow disk that notes writes whose bytes changed while they were under way. */
+/** A slow disk that records writes whose bytes changed while they were under way. */
 class SlowDisk extends MemoryDisk {
   readonly changed: string[] = [];
 

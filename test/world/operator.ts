@@ -68,7 +68,7 @@ export class Operator {
 
   tell(text: string): void {
     this.scene.story.add('fault', text);
-    this.scene.simulation.world.note(`tells ${text}`);
+    this.scene.simulation.world.record(`tells ${text}`);
   }
 
   /** `call`: the server, the method and the path. */

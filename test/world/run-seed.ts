@@ -21,7 +21,7 @@ export interface Report {
 }
 
 interface RunOptions {
-  readonly onNote?: ((line: string) => void) | undefined;
+  readonly onRecord?: ((line: string) => void) | undefined;
   /** Fails when a node works for long in one turn of its event loop. This depends on the processor, so a suspect is run twice. */
   readonly watchesTurns?: boolean;
 }
@@ -30,11 +30,11 @@ interface RunOptions {
 export async function runSeed(
   seed: number,
   name = workloadOf(seed),
-  { onNote, watchesTurns = false }: RunOptions = {},
+  { onRecord, watchesTurns = false }: RunOptions = {},
 ): Promise<Report> {
-  if (!watchesTurns) return runOnce(seed, name, null, onNote);
+  if (!watchesTurns) return runOnce(seed, name, null, onRecord);
   const watch = new TurnWatch();
-  const report = await runOnce(seed, name, watch, onNote);
+  const report = await runOnce(seed, name, watch, onRecord);
   if (report.failure !== null || watch.long.length === 0) return report;
   const closer = new TurnWatch(watch.long);
   await runOnce(seed, name, closer);
@@ -48,13 +48,13 @@ async function runOnce(
   seed: number,
   name: string,
   turnWatch: TurnWatch | null,
-  onNote?: (line: string) => void,
+  onRecord?: (line: string) => void,
 ): Promise<Report> {
   const workload = WORKLOADS[name];
   if (workload === undefined) throw new RangeError(`there is no workload ${name}`);
   const simulation = new Simulation(seed);
   const { world } = simulation;
-  world.onNote = onNote ?? null;
+  world.onRecord = onRecord ?? null;
   world.turnWatch = turnWatch;
   simulation.nodes.diskBytes = workload.diskBytes ?? Number.POSITIVE_INFINITY;
   simulation.nodes.goneMs = workload.goneMs ?? GONE_MS;

@@ -33,7 +33,7 @@ let seeds = 0;
 let failed = 0;
 for (let seed = first; seed < first + count && (failed === 0 || values['keep-going']); seed++) {
   const report = await runSeed(seed, values.workload, {
-    onNote: values.history ? print : undefined,
+    onRecord: values.history ? print : undefined,
     watchesTurns: values.turns,
   });
   const { workload, failure, checksum } = report;

@@ -102,8 +102,8 @@ export class Scene {
   }
 
   /** Returns what a new client finds out. */
-  ask<Answer>(question: (paxmesh: Paxmesh) => Promise<Answer>): Promise<Answer> {
-    return new Promise((resolve) => this.client('reader', async (paxmesh) => resolve(await question(paxmesh))));
+  ask<Answer>(read: (paxmesh: Paxmesh) => Promise<Answer>): Promise<Answer> {
+    return new Promise((resolve) => this.client('reader', async (paxmesh) => resolve(await read(paxmesh))));
   }
 
   /** Repeats an administrative request until a node has executed it. A text is lines of JSON. */

@@ -328,7 +328,7 @@ export class SimulatedSocket extends Duplex {
       const bytes = this.#transmit(next, peer);
       if (!peer.destroyed) {
         peer.#inbox.push(bytes);
-        world.note(`received ${bytes?.length ?? 'the end'} from ${this.process.name}`);
+        world.record(`received ${bytes?.length ?? 'the end'} from ${this.process.name}`);
       } else if (bytes !== null) this.#reset(this);
     }
     peer.#touch();
@@ -472,6 +472,6 @@ export class SimulatedSocket extends Duplex {
   }
 }
 
-function failure(code: string, facts: object = {}): Error {
-  return Object.assign(new Error(`${code} (simulated)`), { code, ...facts });
+function failure(code: string, details: object = {}): Error {
+  return Object.assign(new Error(`${code} (simulated)`), { code, ...details });
 }

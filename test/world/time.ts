@@ -136,7 +136,7 @@ export class World {
   /** Equal for equal histories. */
   checksum = 0;
   /** Called with each line of the history. */
-  onNote: ((line: string) => void) | null = null;
+  onRecord: ((line: string) => void) | null = null;
   turnWatch: TurnWatch | null = null;
   readonly #queue = new EventQueue<ProcessEvent>();
   #sequence = 0;
@@ -190,10 +190,10 @@ export class World {
   }
 
   /** Adds a line to the history. */
-  note(text: string): void {
+  record(text: string): void {
     const line = `${this.now.toFixed(3)} ${this.process.name} ${text}`;
     this.checksum = crc32(line, this.checksum);
-    this.onNote?.(line);
+    this.onRecord?.(line);
   }
 
   /** Runs `work` as a process of the world, and everything else meanwhile, until it has ended. */

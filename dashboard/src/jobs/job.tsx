@@ -27,7 +27,7 @@ const STATES: Readonly<Record<OpenJob['state'], string>> = {
 export function JobDetail({ queue, job, state, logs, isGone, task, refresh }: JobDetailProps) {
   const { data, opts, progress, attemptsMade, returnvalue } = job;
   const error = errorOf(job);
-  const facts = {
+  const details = {
     State: isGone ? 'gone: done and not kept, or deleted' : STATES[state],
     Attempts: `${count(attemptsMade)} of ${count(Math.max(1, opts.attempts ?? 1))}`,
     ...(state === 'active' && job.processedBy !== undefined && { Worker: job.processedBy }),
@@ -42,7 +42,7 @@ export function JobDetail({ queue, job, state, logs, isGone, task, refresh }: Jo
   return (
     <>
       <dl>
-        {Object.entries(facts).flatMap(([term, text]) => [
+        {Object.entries(details).flatMap(([term, text]) => [
           <dt key={term}>{term}</dt>,
           <dd key={`${term} is`}>{text}</dd>,
         ])}

@@ -143,7 +143,7 @@ export class Call<Sent, Result extends object> {
     const current = this.#context.nodes.gid;
     if (gid === null || gid === current) return;
     const detail = `the history of the group has changed, and its gid is now ${current}`;
-    this.#fail(new PaxmeshError('precondition-failed', detail, { status: 412, facts: { gid: current } }));
+    this.#fail(new PaxmeshError('precondition-failed', detail, { status: 412, details: { gid: current } }));
   }
 
   beginAttempt(): void {

@@ -1,7 +1,7 @@
 // Renews a lock and detects its end. It is valid for nine tenths of its lifetime after the last successful
 // request was sent, so it ends in this process before it can end in the cluster.
 import { either, onAbort } from './abort.js';
-import { type ErrorDetails, isPassing, isPaxmeshError, PaxmeshError } from './errors.js';
+import { isPassing, isPaxmeshError, PaxmeshError, type PaxmeshErrorOptions } from './errors.js';
 import type { Request } from './nodes.js';
 import { clock } from './platform.js';
 import type { Command, Requests } from './requests.js';
@@ -195,15 +195,15 @@ export class Lease {
     clock.clearTimeout(this.#endTimer);
     this.#forget();
     this.#ended.abort();
-    const facts = this.#leftMs > 0 ? {} : { silentMs: Math.round(this.#since.elapsedMs) };
-    this.#notified.abort(lost(this.#terms.holding, what, { cause, facts }));
+    const details = this.#leftMs > 0 ? {} : { silentMs: Math.round(this.#since.elapsedMs) };
+    this.#notified.abort(lost(this.#terms.holding, what, { cause, details }));
   }
 }
 
 async function releaseLease(requests: Requests, holding: Name, fence: number, gid: string | null): Promise<void> {
   const value = { op: 'release', ...holding, fence };
   try {
-    await requests.command({ machine: 'lock', value, gid, lane: 'releases' }, { timeoutMs: RELEASE_MS });
+    await requests.command({ machine: 'lock', value, gid, queue: 'releases' }, { timeoutMs: RELEASE_MS });
   } catch (error) {
     // It has already ended, another owner holds it, or no node answers.
     if (!isPassing(error) && !isPaxmeshError(error, 'key-not-found', 'lock-held', 'precondition-failed')) throw error;
@@ -216,8 +216,8 @@ function grantedOf(holding: Name, { name }: Granted): Name {
 }
 
 /** `what`: how it has ended. */
-function lost({ name }: Name, what: string, details: ErrorDetails = {}): PaxmeshError {
-  return new PaxmeshError('lock-lost', `the lock ${name} ${what}`, details);
+function lost({ name }: Name, what: string, options: PaxmeshErrorOptions = {}): PaxmeshError {
+  return new PaxmeshError('lock-lost', `the lock ${name} ${what}`, options);
 }
 
 /** Sends commands only while a lock is held. With `ifLock`, the cluster also rejects those that arrive too late. */

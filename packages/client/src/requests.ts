@@ -57,7 +57,7 @@ export interface Command<Result = unknown> {
   /** Sent instead of the command if the call has to wait on the server, in line for a lock or for a search of the log. */
   readonly waiting?: Request | undefined;
   /** Skips the queue of a burst. It may be applied twice, so it gets no idempotency key. */
-  readonly lane?: 'renewals' | 'releases';
+  readonly queue?: 'renewals' | 'releases';
   /** Called with the result if the command was applied although the call was aborted. */
   undo?(result: Result): Promise<void>;
   readonly failed?: Request['failed'];

@@ -54,7 +54,7 @@ export class Retries {
     if (!isPaxmeshError(error) || NO_FAILURES.includes(error.code)) return;
     const now = clock.now();
     // A silence is only noticed after a while.
-    this.#failingSince ??= now - Number(error.facts['silentMs'] ?? 0);
+    this.#failingSince ??= now - Number(error.details['silentMs'] ?? 0);
     // Only the next attempt shows whether the cluster was the reason, or a pause of this process.
     if (error.code === 'lock-lost') return;
     if (isRefusal(error)) {

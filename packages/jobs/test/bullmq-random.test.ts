@@ -14,8 +14,8 @@ const feed = feeding('job');
 const SEEDS = 15;
 
 const textOf = (applied: Applied) => JSON.stringify(applied);
-const ask = (store: TableState, question: readonly unknown[]) =>
-  JSON.parse(JSON.stringify(store.query(JSON.stringify(question), { machine: 'job', timeMs: 0 })));
+const ask = (store: TableState, query: readonly unknown[]) =>
+  JSON.parse(JSON.stringify(store.query(JSON.stringify(query), { machine: 'job', timeMs: 0 })));
 /** Returns the rows of a snapshot, whatever their order and lines. */
 const rowsOf = async (store: TableState): Promise<readonly string[]> => {
   const [head = '', ...lines] = (await hold(store)()).toString().trimEnd().split('\n');

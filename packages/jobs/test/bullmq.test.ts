@@ -10,8 +10,8 @@ import { codeOf, commandOf, dueText, EPOCH_MS, feeding, hold, restore, resultOf 
 const feed = feeding('job');
 
 const textOf = (applied: Applied) => JSON.stringify(applied);
-const ask = (store: TableState, question: readonly unknown[], timeMs = 0) =>
-  JSON.parse(JSON.stringify(store.query(JSON.stringify(question), { machine: 'job', timeMs })));
+const ask = (store: TableState, query: readonly unknown[], timeMs = 0) =>
+  JSON.parse(JSON.stringify(store.query(JSON.stringify(query), { machine: 'job', timeMs })));
 const worker = { token: 'w1', lockDuration: 30_000 };
 const finishing = { token: 'w1', keep: { count: -1 }, next: null };
 const job = (id: string | null = null, more: object = {}) => [id, 'mail', '{"to":"ada"}', 0, EPOCH_MS, more];
@@ -329,7 +329,7 @@ describe('the queues of BullMQ', () => {
     assert.equal(ask(store, ['state', 'bull:q', 'old']), 'unknown');
   });
 
-  it('answer a part of a question whose whole answer would fill the memory', () => {
+  it('answer a part of a query whose whole answer would fill the memory', () => {
     const store = new TableState(FEATURES);
     feed(store, ['addJobs', 'bull:q', EPOCH_MS, ['{}'], [['a', 'mail', 'x'.repeat(1_000_000), 0, EPOCH_MS]]]);
     const jobs = (count: number) => ask(store, ['jobsOf', 'bull:q', Array.from({ length: count }, () => 'bull:q:a')]);

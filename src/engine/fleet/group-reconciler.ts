@@ -160,7 +160,7 @@ export class GroupReconciler {
     const detail = messageOf(error);
     if (this.#isClosed || detail === this.#failure) return;
     this.#failure = detail;
-    this.#node.trace({ name: 'group-not-ready', level: 'warn', facts: { detail } });
+    this.#node.trace({ name: 'group-not-ready', level: 'warn', fields: { detail } });
   }
 
   /** Opens the other groups even if one fails, and throws its error at the end. */
@@ -205,7 +205,7 @@ export class GroupReconciler {
     } catch (error) {
       if (!(error instanceof MachinesFailed)) throw error;
       const { message: detail } = error;
-      if (detail !== formerFailure) trace({ name: 'group-not-ready', level: 'error', facts: { detail } });
+      if (detail !== formerFailure) trace({ name: 'group-not-ready', level: 'error', fields: { detail } });
       const retry = clock.after(MACHINES_RETRY_MS, () => void this.#retryMachines(group.id));
       this.#withoutMachines.set(group.id, { detail, retry });
     }

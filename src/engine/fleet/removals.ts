@@ -49,7 +49,7 @@ export class Removals {
       if (servers.length === 0) return;
       if (clock.now() < until) continue;
       const detail = `${what} was removed, but might still work on servers that have not heard of it (${servers.join(', ')}); reconnect them, or stop them and remove them from the cluster`;
-      throw new PaxmeshError('proposal-timeout', detail, { outcome: 'committed', facts: { servers } });
+      throw new PaxmeshError('proposal-timeout', detail, { outcome: 'committed', details: { servers } });
     }
   }
 

@@ -141,7 +141,7 @@ export class Applier {
     this.#halted = null;
     this.lacksOldRule = false;
     this.#retryMs = APPLY_AGAIN_MS;
-    this.#group.trace({ name: 'resumed', level: 'error', facts: { reason: null } });
+    this.#group.trace({ name: 'resumed', level: 'error', fields: { reason: null } });
   }
 
   async #applyFromLog(): Promise<void> {
@@ -162,7 +162,7 @@ export class Applier {
     }
     const reason = messageOf(error);
     const halted = `the group is halted on this node at instance ${this.applied + 1}: ${reason}`;
-    if (halted !== this.#halted) this.#group.trace({ name: 'halted', level: 'error', facts: { reason: halted } });
+    if (halted !== this.#halted) this.#group.trace({ name: 'halted', level: 'error', fields: { reason: halted } });
     this.#halted = halted;
     this.lacksOldRule = error instanceof OldRuleMissing;
     this.#group.applyFailed(this.#halted);

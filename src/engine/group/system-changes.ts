@@ -97,7 +97,7 @@ export class SystemChanges {
     loop.writeVariable('membership', membership);
     changes.membersChanged();
     membersChanged();
-    trace({ name: 'members-changed', level: 'info', facts: { gid, version, count: members.length } });
+    trace({ name: 'members-changed', level: 'info', fields: { gid, version, count: members.length } });
   }
 
   /** `instance` is the one that changed the lease, or null if a checkpoint did. */
@@ -114,7 +114,7 @@ export class SystemChanges {
       return;
     }
     this.#announceMaster(this.#watchLease());
-    trace({ name: 'master-changed', level: 'info', facts: { node, version } });
+    trace({ name: 'master-changed', level: 'info', fields: { node, version } });
   }
 
   #updateProtocol(): void {
@@ -125,7 +125,7 @@ export class SystemChanges {
     loop.writeVariable(PROTOCOL_VARIABLE, { version: -1, protocol });
     if (id !== MAIN) return;
     const detail = `the cluster uses protocol ${protocol}, so no node can go back to a version without it`;
-    trace({ name: 'protocol-switched', level: 'info', facts: { protocol, detail } });
+    trace({ name: 'protocol-switched', level: 'info', fields: { protocol, detail } });
   }
 
   #updateLeaseMs(): void {

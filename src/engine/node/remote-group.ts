@@ -93,7 +93,7 @@ export class RemoteGroup implements ProgramGroup {
     };
     this.proposals = remote('proposals', 'submit');
     this.machines = {
-      query: (machine, question, options) => this.#call(['machines', 'query', [machine, question, options]]) as never,
+      query: (machine, query, options) => this.#call(['machines', 'query', [machine, query, options]]) as never,
     };
     this.log = {
       get applied() {

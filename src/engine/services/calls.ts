@@ -109,8 +109,8 @@ export async function resultIn<Result>(tunnel: Tunnel, from: NodeId, mayWrite: b
 function packError(error: unknown): Buffer {
   try {
     if (!(error instanceof PaxmeshError)) return pack({ error });
-    const { code, message, outcome, status, extensions: facts, isDecided, replayed, retryAfterMs } = error;
-    const extras = { outcome, status, facts, isDecided, replayed, ...(retryAfterMs !== null && { retryAfterMs }) };
+    const { code, message, outcome, status, extensions: details, isDecided, replayed, retryAfterMs } = error;
+    const extras = { outcome, status, details, isDecided, replayed, ...(retryAfterMs !== null && { retryAfterMs }) };
     return pack({ problem: [code, message, extras] });
   } catch {
     // Something in it cannot be copied.

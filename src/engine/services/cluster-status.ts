@@ -25,7 +25,7 @@ const REPORT_MICROS = 50;
 type Address = Pick<MemberView, 'id' | 'url'>;
 
 /** `roundsAfter`: the last round that the caller knows, or null to ask for the view of the group. */
-type Question = readonly [group: GroupId, roundsAfter: number | null];
+type ReportRequest = readonly [group: GroupId, roundsAfter: number | null];
 type Report = NodeReport | readonly RoundView[] | null;
 
 interface MemberReport extends Address {
@@ -60,17 +60,17 @@ export interface ClusterOptions {
 
 export class ClusterStatus {
   readonly #options: ClusterOptions;
-  /** The questions of this turn, by node. They share one call, because a tunnel for each of many groups would cost too much. */
+  /** The requests of this turn, by node. They share one call, because a tunnel for each of many groups would cost too much. */
   readonly #unsent = new Map<
     NodeId,
-    { readonly questions: Question[]; readonly reports: Promise<readonly Report[]> }
+    { readonly requests: ReportRequest[]; readonly reports: Promise<readonly Report[]> }
   >();
   readonly #startedAt: Millis;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.#startedAt = options.clock.now();
-    options.calls.serve<readonly Question[]>(SERVICE, (questions) => this.#answer(questions));
+    options.calls.serve<readonly ReportRequest[]>(SERVICE, (requests) => this.#answer(requests));
   }
 
   /** Returns every node in a membership. Nodes that do not answer within a second count as unreachable. */
@@ -148,44 +148,44 @@ export class ClusterStatus {
   }
 
   /** Returns null if the node does not answer with a report. */
-  async #ask<Wanted extends Report>(to: NodeId, ...question: Question): Promise<Wanted | null> {
-    if (to === this.#options.self) return this.#report(question) as Wanted;
+  async #ask<Wanted extends Report>(to: NodeId, ...request: ReportRequest): Promise<Wanted | null> {
+    if (to === this.#options.self) return this.#report(request) as Wanted;
     let call = this.#unsent.get(to);
     if (call === undefined) {
-      const questions: Question[] = [];
-      call = { questions, reports: this.#call(to, questions) };
+      const requests: ReportRequest[] = [];
+      call = { requests, reports: this.#call(to, requests) };
       this.#unsent.set(to, call);
     }
-    const index = call.questions.push(question) - 1;
+    const index = call.requests.push(request) - 1;
     const report = (await call.reports)[index];
-    const isWanted = question[1] === null ? 'group' in Object(report) : Array.isArray(report);
+    const isWanted = request[1] === null ? 'group' in Object(report) : Array.isArray(report);
     return isWanted ? (report as Wanted) : null;
   }
 
-  async #call(to: NodeId, questions: readonly Question[]): Promise<readonly Report[]> {
+  async #call(to: NodeId, requests: readonly ReportRequest[]): Promise<readonly Report[]> {
     const { calls, clock } = this.#options;
     await new Promise<void>((resolve) => clock.defer(resolve));
     this.#unsent.delete(to);
     try {
-      return (await calls.call<readonly Report[] | null>(to, SERVICE, questions, false, ANSWER_MS)) ?? [];
+      return (await calls.call<readonly Report[] | null>(to, SERVICE, requests, false, ANSWER_MS)) ?? [];
     } catch {
       // The node counts as unreachable, whatever the reason.
       return [];
     }
   }
 
-  async #answer(questions: readonly Question[]): Promise<readonly Report[]> {
+  async #answer(requests: readonly ReportRequest[]): Promise<readonly Report[]> {
     const { budget } = this.#options;
     const reports: Report[] = [];
-    for (const question of questions) {
+    for (const request of requests) {
       if (budget.isOver) await budget.next();
       budget.spend(REPORT_MICROS);
-      reports.push(this.#report(question));
+      reports.push(this.#report(request));
     }
     return reports;
   }
 
-  #report([id, roundsAfter]: Question): Report {
+  #report([id, roundsAfter]: ReportRequest): Report {
     const group = this.#options.groups.get(id);
     if (group === undefined) return null;
     if (roundsAfter !== null) return group.rounds.read(roundsAfter);

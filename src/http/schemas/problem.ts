@@ -75,5 +75,5 @@ export function otherHistory(name: string, gid: string | null): PaxmeshError {
   // Requests that wait for the old group must not be applied to the new one.
   if (gid === null) return new PaxmeshError('catching-up', `this node does not know the gid of group ${name} yet`);
   const detail = `the history of group ${name} has changed, and its gid is now ${gid}`;
-  return new PaxmeshError('precondition-failed', detail, { facts: { gid } });
+  return new PaxmeshError('precondition-failed', detail, { details: { gid } });
 }

@@ -5,7 +5,7 @@ import { ConfigError } from './parsers.js';
 
 export const DEFAULT_DATA = '.paxmesh';
 
-/** The file in which `paxmesh dev` notes its nodes and ports. */
+/** The file in which `paxmesh dev` records its nodes and ports. */
 export const devFile = (data: string, store: string): string => join(data, `dev-${store}.json`);
 
 /** Throws if an app would use the data of `paxmesh dev` by default, and then wait for its other nodes. */

@@ -1,4 +1,4 @@
-// What a process answers without a node: health checks, its metrics, questions of other processes, and why no node can take a request.
+// What a process answers without a node: health checks, its metrics, requests from other processes, and why no node can take a request.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -15,7 +15,7 @@ import { HOPS_HEADER, REPORT_PATH, type Report } from './upstream.js';
 
 const WITHOUT_CORS = { config: { cors: false, isEssential: true } };
 
-export interface OwnFacts {
+export interface OwnAnswersOptions {
   readonly origins: readonly string[];
   readonly metrics: readonly Metric[];
   readiness(): Readiness;
@@ -32,7 +32,7 @@ export class OwnAnswers {
   readonly #proved = new WeakSet<Socket>();
 
   /** `app` must not have routes yet. */
-  constructor(app: FastifyInstance, { origins, metrics, readiness, prove, report, requirements }: OwnFacts) {
+  constructor(app: FastifyInstance, { origins, metrics, readiness, prove, report, requirements }: OwnAnswersOptions) {
     this.#app = app;
     app.register(async (scope) => {
       await allowOrigins(scope, origins);
@@ -63,7 +63,7 @@ export class OwnAnswers {
       probe('/readyz', (_request, reply) => {
         const { checks, failed } = readiness();
         if (failed === undefined) return reply.send({ ready: true, checks });
-        const more = { facts: { ready: false, checks }, status: 503 };
+        const more = { details: { ready: false, checks }, status: 503 };
         return refuse(reply, new PaxmeshError(failed.code ?? 'catching-up', `${failed.name}: ${failed.detail}`, more));
       });
       scope.get('/metrics', (_request, reply) => {

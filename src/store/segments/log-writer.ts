@@ -7,7 +7,7 @@ import { type Disk, type DiskFile, withFile } from './disk.js';
 import { contentOf, type FrameHeader, FrameWriter, type Role } from './frame.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import { Positions } from './positions.js';
-import { note, recordsOf } from './recovery.js';
+import { indexFrame, recordsOf } from './recovery.js';
 import { encodeSegmentHeader, positionsFile, type Segment, seedOf, UNFINISHED } from './segment.js';
 import type { SegmentFiles } from './segment-files.js';
 import type { SegmentMap } from './segment-map.js';
@@ -91,7 +91,7 @@ export class LogWriter {
     const file = await this.#files.begin(number, bytes.length);
     await file.write(bytes, 0, batch);
     const positions = new Positions();
-    note(positions, header.length, frame);
+    indexFrame(positions, header.length, frame);
     const before = this.#current?.segment;
     const size = this.#disk.traits.refusesWhenFull ? this.#sizes.segmentBytes : 0;
     const segment: Segment = { number, positions, size, isIndexed: false };
@@ -187,7 +187,7 @@ export class LogWriter {
     }
     await file.write(frame.bytes, this.#position, batch);
     replay();
-    note(segment.positions, this.#position, frame);
+    indexFrame(segment.positions, this.#position, frame);
     map.add(segment, frame.entries);
     this.#ended(frame.header, end);
   }

@@ -167,7 +167,7 @@ class Recovery {
       return;
     }
     this.#state.replay(frame.entries, (entry) => soundContent(frame, entry));
-    note(positions, frame.position, frame);
+    indexFrame(positions, frame.position, frame);
   }
 
   #lose(positions: Positions, what: string): void {
@@ -182,7 +182,7 @@ class Recovery {
     let last: FrameHeader | null = null;
     for await (const found of this.#frames(number)) {
       if (found === 'gap' || found.entries === null) markLost(positions, this.#segments);
-      else note(positions, found.position, found);
+      else indexFrame(positions, found.position, found);
       if (found !== 'gap') last = found.header;
     }
     if (last === null) return null;
@@ -295,8 +295,12 @@ async function isBlank(disk: Disk, number: number): Promise<boolean> {
   });
 }
 
-/** Notes where the records of a frame are. They share its header, table and filling in proportion to their sizes. */
-export function note(positions: Positions, position: number, frame: Pick<FoundFrame, 'header' | 'entries'>): void {
+/** Adds the records of a frame to the index. They share its header, table and filling in proportion to their sizes. */
+export function indexFrame(
+  positions: Positions,
+  position: number,
+  frame: Pick<FoundFrame, 'header' | 'entries'>,
+): void {
   const entries = frame.entries ?? [];
   const spanPerByte = spanOf(frame.header) / entries.reduce((sum, { length }) => sum + length, 0);
   for (const { kind, group, instance, length } of entries) {

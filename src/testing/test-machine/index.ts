@@ -25,7 +25,7 @@ export interface TestMachineOptions {
 
 /**
  * Rejects if a state machine breaks a rule, with an error that names the command and the rule. `tested` is a result of
- * `defineMachine`, or a function that creates a machine of bytes. That is called many times, with a folder for its database.
+ * `defineMachine`, or a function that creates a low-level machine. That is called many times, with a folder for its database.
  * `commands` are values as `propose` takes them.
  */
 export async function testMachine<Tested extends AnyMachine | Create>(

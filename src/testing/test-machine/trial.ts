@@ -1,4 +1,4 @@
-// Records what a machine of bytes does with a log. Then replays that log on new machines and changes one circumstance each
+// Records what a low-level machine does with a log. Then replays that log on new machines and changes one circumstance each
 // time, so that a difference has only one explanation.
 import { isUtf8 } from 'node:buffer';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-// The interface that BullMQ calls. Each method sends one command or one question to the machine `job`. Waiting adds
+// The interface that BullMQ calls. Each method sends one command or one query to the machine `job`. Waiting adds
 // nothing to the log.
 import { EventEmitter } from 'node:events';
 import { PaxmeshError } from '@paxmesh/client';

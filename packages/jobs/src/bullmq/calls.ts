@@ -1,4 +1,4 @@
-// The commands and questions of one queue. Both are lists: the name, the queue, the caller's time (only in a command)
+// The commands and queries of one queue. Both are lists: the name, the queue, the caller's time (only in a command)
 // and the arguments.
 import { setTimeout as pause } from 'node:timers/promises';
 import { PaxmeshError } from '@paxmesh/client';
@@ -49,19 +49,19 @@ export class Calls {
     return result;
   }
 
-  async ask<Answer>(question: string, ...args: readonly unknown[]): Promise<Answer> {
-    return (await this.#connection.machine).read<Answer>(this.#question(question, args));
+  async ask<Answer>(query: string, ...args: readonly unknown[]): Promise<Answer> {
+    return (await this.#connection.machine).read<Answer>(this.#query(query, args));
   }
 
   /**
    * Returns the answer as soon as it is not null, or null after `ms` or a minute. Throws if `stopWaiting` was called.
    */
-  async wait<Answer>(ms: number, question: string, ...args: readonly unknown[]): Promise<Answer | null> {
+  async wait<Answer>(ms: number, query: string, ...args: readonly unknown[]): Promise<Answer | null> {
     const { signal } = this.#waiting;
     try {
       // The node learns of new jobs anyway, so it need not ask the others first.
       const waiting = { waitMs: Math.min(ms, WAIT_MS_MAX), signal, read: 'local' } as const;
-      return await (await this.#connection.machine).read<Answer | null>(this.#question(question, args), waiting);
+      return await (await this.#connection.machine).read<Answer | null>(this.#query(query, args), waiting);
     } catch (error) {
       // BullMQ would repeat the call immediately.
       if (!signal.aborted) await this.pause();
@@ -94,7 +94,7 @@ export class Calls {
     return JSON.stringify([name, this.#queue, Date.now(), ...args]);
   }
 
-  #question(name: string, args: readonly unknown[]): string {
+  #query(name: string, args: readonly unknown[]): string {
     return JSON.stringify([name, this.#queue, ...args]);
   }
 }

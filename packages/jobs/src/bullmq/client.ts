@@ -16,7 +16,7 @@ export interface ProposeOptions {
 
 export interface Machine {
   propose<Result>(command: string, options: ProposeOptions): Promise<{ readonly result: Result }>;
-  read<Answer>(question: string, options?: Waiting): Promise<Answer>;
+  read<Answer>(query: string, options?: Waiting): Promise<Answer>;
 }
 
 interface Keys {

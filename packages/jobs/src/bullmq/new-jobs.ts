@@ -50,11 +50,11 @@ export function* partsOf(jobs: readonly NewJob[]): Generator<NewJob[]> {
 /** Returns an error that says how many of `count` jobs were not added, or might have been. */
 export function notAdded(error: unknown, count: number, addedCount = 0): unknown {
   if (!(error instanceof PaxmeshError)) return error;
-  const { code, message, outcome, status, retryable, facts, cause } = error;
+  const { code, message, outcome, status, retryable, details, cause } = error;
   const jobs = count === 1 ? 'the job' : `${count - addedCount} of ${count} jobs`;
   const none = `${jobs} ${count === 1 ? 'was' : 'were'} not added`;
   const what =
     outcome === 'none' ? none : `${jobs} might have been added; a jobId prevents duplicates while the job exists`;
-  const details = { outcome, retryable, facts, cause, ...(status === null ? {} : { status }) };
-  return new PaxmeshError(code, `${what}: ${message}`, details);
+  const options = { outcome, retryable, details, cause, ...(status === null ? {} : { status }) };
+  return new PaxmeshError(code, `${what}: ${message}`, options);
 }

@@ -1,4 +1,4 @@
-// What the HTTP API shows of queues and their jobs: questions to the machine `job`.
+// What the HTTP API shows of queues and their jobs: queries to the machine `job`.
 import { isValue, type Millis } from 'paxmesh/feature';
 import { isLocked, type State } from '../state/job.js';
 import type { QueuesQuery } from '../state/jobs.js';

@@ -1,4 +1,4 @@
-// Questions about queues: `[query, queueKey, …arguments]`. They never change anything.
+// Queries about queues: `[name, queueKey, …arguments]`. They never change anything.
 import {
   BadCommand,
   type Check,
@@ -41,10 +41,10 @@ const position: Check<number> = (value, name) => Math.trunc(number(value, name))
 /** Both are included. Negative numbers count from the end, as in Redis. */
 const RANGE = { start: position, end: position };
 
-/** Checks the arguments of a question. Throws BadCommand. */
+/** Checks the arguments of a query. Throws BadCommand. */
 type Read = (given: readonly unknown[]) => Answer;
 
-function question<Args>(checks: Checks<Args>, answer: (args: Args, queue: Queue, at: Asked) => unknown): Read {
+function defineQuery<Args>(checks: Checks<Args>, answer: (args: Args, queue: Queue, at: Asked) => unknown): Read {
   const read = byPosition(checks);
   return (given) => {
     const args = read(given);
@@ -52,36 +52,36 @@ function question<Args>(checks: Checks<Args>, answer: (args: Args, queue: Queue,
   };
 }
 
-const QUESTIONS: Readonly<Record<string, Read>> = {
+const QUERIES: Readonly<Record<string, Read>> = {
   /**
    * Returns when an idle worker can get a job, with 0 for now. Returns null if that is not before `before`, when the
    * worker looks again anyway. packages/jobs/src/http/queue-waits.ts makes sure that a new job wakes only one worker.
    */
-  ready: question({ before: or(Number.POSITIVE_INFINITY, number) }, ({ before }, queue) => {
+  ready: defineQuery({ before: or(Number.POSITIVE_INFINITY, number) }, ({ before }, queue) => {
     if (queue.ready > 0) return 0;
     const dueAt = queue.isPaused ? undefined : queue.lines.delayed.first?.score;
     return dueAt !== undefined && dueAt < before ? dueAt : null;
   }),
 
   /** Returns whether an active job's worker has failed to renew its lock. */
-  hasStalled: question({}, (_, { locks: { first } }, { timeMs }) => first !== undefined && !isLocked(first, timeMs)),
+  hasStalled: defineQuery({}, (_, { locks: { first } }, { timeMs }) => first !== undefined && !isLocked(first, timeMs)),
 
   // Events
 
-  lastEvent: question({}, (_, queue) => queue.events.last),
+  lastEvent: defineQuery({}, (_, queue) => queue.events.last),
 
-  events: question({ after: text }, ({ after }, queue) => {
+  events: defineQuery({ after: text }, ({ after }, queue) => {
     const events = queue.events.after(after, EVENTS_MAX);
     return events.length > 0 ? events : null;
   }),
 
   // Jobs
 
-  job: question({ id }, ({ id }, queue) => writtenOf(queue.jobs.get(id))),
+  job: defineQuery({ id }, ({ id }, queue) => writtenOf(queue.jobs.get(id))),
 
-  state: question({ id }, ({ id }, queue) => stateOf(queue.jobs.get(id))),
+  state: defineQuery({ id }, ({ id }, queue) => stateOf(queue.jobs.get(id))),
 
-  isFinished: question({ id }, ({ id }, queue) => {
+  isFinished: defineQuery({ id }, ({ id }, queue) => {
     const job = queue.jobs.get(id);
     if (job === undefined) return [Refusal.JobNotExist, `Missing key for job ${queue.key}:${id}. isFinished`];
     if (job.state === 'completed') return [Ending.Completed, job.work?.returnvalue];
@@ -89,20 +89,20 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
   }),
 
   /** With `before`, only counts the delayed jobs that are due by then. */
-  counts: question({ states, before: or(null, number) }, ({ states, before }, queue) => {
+  counts: defineQuery({ states, before: or(null, number) }, ({ states, before }, queue) => {
     return states.map((state) => {
       if (state === 'delayed' && before) return queue.lines.delayed.countBefore(({ score }) => score - before);
       return linesOf(queue, state).reduce((sum, { size }) => sum + size, 0);
     });
   }),
 
-  countsPerPriority: question({ priorities: list(number, NAMES_MAX) }, ({ priorities }, { lines }) => {
+  countsPerPriority: defineQuery({ priorities: list(number, NAMES_MAX) }, ({ priorities }, { lines }) => {
     const countBelow = (end: number) => lines.prioritized.countBefore(({ score }) => score - end);
     return priorities.map((each) => (each === 0 ? lines.wait.size : countBelow(each + 1) - countBelow(each)));
   }),
 
   /** Returns the ids of the jobs in some states. */
-  range: question({ states, ...RANGE, ascending: flag }, ({ states, start, end, ascending }, queue) => {
+  range: defineQuery({ states, ...RANGE, ascending: flag }, ({ states, start, end, ascending }, queue) => {
     return states.map((state): Part<string> => {
       const lines = linesOf(queue, state);
       const total = lines.reduce((sum, { size }) => sum + size, 0);
@@ -111,7 +111,7 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
     });
   }),
 
-  logs: question({ id, ...RANGE, ascending: flag }, ({ id, start, end, ascending }, queue) => {
+  logs: defineQuery({ id, ...RANGE, ascending: flag }, ({ id, start, end, ascending }, queue) => {
     const { log = null, logCount = 0 } = queue.jobs.get(id)?.work ?? {};
     const first = Math.max(start < 0 ? logCount + start : start, 0);
     const last = Math.min(end < 0 ? logCount + end : end, logCount - 1, first + PAGE - 1);
@@ -122,13 +122,13 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
 
   // Flows
 
-  childCounts: question({ id, kinds: list(kind, NAMES_MAX) }, ({ id, kinds }, queue, { queues }) => {
+  childCounts: defineQuery({ id, kinds: list(kind, NAMES_MAX) }, ({ id, kinds }, queue, { queues }) => {
     const job = queue.jobs.get(id);
     return kinds.map((each) => (job === undefined ? 0 : queues.childrenOf(job, each).size));
   }),
 
   /** Returns each child with its result, or with the reason why it failed. */
-  children: question({ id, kind, ...RANGE }, ({ id, kind, start, end }, queue, { queues }) => {
+  children: defineQuery({ id, kind, ...RANGE }, ({ id, kind, start, end }, queue, { queues }) => {
     const job = queue.jobs.get(id);
     if (job === undefined) return { total: 0, rows: [] };
     const children = queues.childrenOf(job, kind);
@@ -137,7 +137,7 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
     return { total, rows: rows.map((child) => [child.key, child.value]) };
   }),
 
-  jobsOf: question({ keys: list(key, PAGE) }, ({ keys }, _, { queues }) => {
+  jobsOf: defineQuery({ keys: list(key, PAGE) }, ({ keys }, _, { queues }) => {
     const jobs = keys.map((each) => queues.find(each));
     const { total, rows } = partOf(jobs.length, jobs, (job) =>
       job === undefined ? 0 : job.data.length + (job.work?.returnvalue?.length ?? 0),
@@ -147,22 +147,22 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
 
   // The queue
 
-  meta: question({}, (_, queue) => Object.fromEntries(queue.head.meta)),
-  isMaxed: question({}, (_, queue) => queue.isMaxed),
+  meta: defineQuery({}, (_, queue) => Object.fromEntries(queue.head.meta)),
+  isMaxed: defineQuery({}, (_, queue) => queue.isMaxed),
 
-  rateLimitTtl: question({ max: or(null, number) }, ({ max }, queue, { timeMs }) => {
+  rateLimitTtl: defineQuery({ max: or(null, number) }, ({ max }, queue, { timeMs }) => {
     const limit = max ?? queue.limitOf('max');
     if (limit) return queue.limitedMs(limit, timeMs);
     const leftMs = (queue.head.limiter?.endsAt ?? 0) - timeMs;
     return leftMs > 0 ? leftMs : NO_RATE_LIMIT;
   }),
 
-  deduplicationJob: question({ id }, ({ id }, queue, { timeMs }) => {
+  deduplicationJob: defineQuery({ id }, ({ id }, queue, { timeMs }) => {
     const held = queue.deduplications.get(id);
     return held === undefined || (held.endsAt > 0 && held.endsAt <= timeMs) ? null : held.jobId;
   }),
 
-  metrics: question({ type: finishedState, ...RANGE }, ({ type, start, end }, queue) => {
+  metrics: defineQuery({ type: finishedState, ...RANGE }, ({ type, start, end }, queue) => {
     const { count = 0, minuteMs = 0, countBefore = 0, points = [] } = queue.head.metrics[type] ?? {};
     const shown = points.slice(start, end < 0 ? points.length + end + 1 : end + 1);
     return [[count, minuteMs, countBefore].map(String), shown.map(String), points.length];
@@ -170,7 +170,7 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
 
   // Job schedulers
 
-  scheduler: question({ id }, ({ id }, queue) => {
+  scheduler: defineQuery({ id }, ({ id }, queue) => {
     const scheduler = queue.schedulers.get(id);
     if (scheduler === undefined) return null;
     const { fields, count, nextMillis } = scheduler;
@@ -178,9 +178,9 @@ const QUESTIONS: Readonly<Record<string, Read>> = {
     return { fields: { ...Object.fromEntries(fields), ic: String(count) }, nextMillis };
   }),
 
-  schedulerCount: question({}, (_, queue) => queue.schedulers.size),
+  schedulerCount: defineQuery({}, (_, queue) => queue.schedulers.size),
 
-  schedulers: question({ ...RANGE, ascending: flag }, ({ start, end, ascending }, queue) => {
+  schedulers: defineQuery({ ...RANGE, ascending: flag }, ({ start, end, ascending }, queue) => {
     return rangeOf([queue.schedulerTimes], start, end, ascending).map(({ id, nextMillis }) => [id, nextMillis]);
   }),
 };
@@ -248,7 +248,7 @@ export function answer(queues: Queues, query: string, timeMs: Millis): unknown {
   const given: unknown = parsed(query);
   if (!Array.isArray(given)) throw new BadCommand('a query is [name, queue, …]');
   const [name, queue, ...args]: readonly unknown[] = given;
-  const read = typeof name === 'string' && Object.hasOwn(QUESTIONS, name) ? QUESTIONS[name] : undefined;
+  const read = typeof name === 'string' && Object.hasOwn(QUERIES, name) ? QUERIES[name] : undefined;
   if (read === undefined) throw new BadCommand('unknown query');
   const asked = queueKey(queue, 'queue');
   return read(args)(queues.get(asked) ?? queues.empty(asked), { queues, timeMs });

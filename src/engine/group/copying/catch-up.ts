@@ -129,7 +129,7 @@ export class CatchUpSender {
       }
     } catch (error) {
       // The peer must not skip an instance that can't be read, so it needs a checkpoint that includes it.
-      this.#group.trace({ name: 'teach-failed', level: 'warn', facts: { reason: String(error) } });
+      this.#group.trace({ name: 'teach-failed', level: 'warn', fields: { reason: String(error) } });
       this.#checkpoints.offer(to, Math.max(this.firstInstance, (next ?? from) + 1));
     } finally {
       this.#busy.delete(to);

@@ -30,7 +30,7 @@ interface Transfer {
   readonly from: NodeId;
   readonly label: CheckpointLabel;
   readonly name: string;
-  /** Blocks that were asked for and have not come, with the time of the question. */
+  /** Blocks that were asked for and have not come, with the time of the request. */
   readonly asked: Map<number, Millis>;
   /** Blocks that must be asked for again. */
   readonly missing: Set<number>;
@@ -233,7 +233,7 @@ export class CheckpointReceiver {
   }
 
   #failed(reason: string): void {
-    this.#group.trace({ name: 'fetch-failed', level: 'warn', facts: { reason } });
+    this.#group.trace({ name: 'fetch-failed', level: 'warn', fields: { reason } });
   }
 }
 

@@ -76,7 +76,7 @@ export class CheckpointSender {
       this.#group.loop.send(to, { type: 'block', instance, crc, index, blockCrc: crc32(bytes), bytes });
     } catch (error) {
       const reason = messageOf(error);
-      this.#group.trace({ name: 'checkpoint-send-failed', level: 'warn', facts: { reason } });
+      this.#group.trace({ name: 'checkpoint-send-failed', level: 'warn', fields: { reason } });
     } finally {
       transfer.reading--;
     }

@@ -84,7 +84,7 @@ export class StateRepair {
     } catch (error) {
       // The repair matters more than the report.
       const reason = `the state that differs could not be kept: ${String(error)}`;
-      this.#group.trace({ name: 'checkpoint-failed', level: 'warn', facts: { reason } });
+      this.#group.trace({ name: 'checkpoint-failed', level: 'warn', fields: { reason } });
     }
   }
 
@@ -101,7 +101,7 @@ export class StateRepair {
     this.#repairedAt = now;
     this.#restsUntil = now + this.#restMs;
     const detail = `${describeDifference(difference)}, and was replaced; fix the state machine, or test the memory`;
-    this.#group.trace({ name: 'state-replaced', level: 'error', facts: { instance, detail } });
+    this.#group.trace({ name: 'state-replaced', level: 'error', fields: { instance, detail } });
   }
 }
 

@@ -17,7 +17,7 @@ type Uses = Pick<GroupComponents, 'clock' | 'loop' | 'self' | 'settings' | 'stor
 
 /** Variable in the store which records that this store has passed the amnesia guard. */
 export const MAY_FOUND = 'founder';
-/** Pause between two questions. */
+/** Pause between two requests. */
 const ASK_MS = 250;
 /** How long the first founder may take before the others propose instance 0 too. */
 const RIVAL_MS = 10_000;

@@ -85,7 +85,7 @@ export class CorruptionCheck {
       return replicated.snapshots.digests();
     } catch (error) {
       // Without a digest the state cannot be compared, but the commands have taken effect.
-      trace({ name: 'digest-failed', level: 'error', facts: { instance, reason: String(error) } });
+      trace({ name: 'digest-failed', level: 'error', fields: { instance, reason: String(error) } });
       return null;
     }
   }
@@ -98,7 +98,7 @@ export class CorruptionCheck {
     if (machines === '') return;
     this.differences++;
     const detail = `replaying the log has given ${machines} another state than before this node stopped; deploy the former code again, and make each change of apply or digest wait for a new version`;
-    this.#group.trace({ name: 'state-differs', level: 'error', facts: { instance, machines, detail } });
+    this.#group.trace({ name: 'state-differs', level: 'error', fields: { instance, machines, detail } });
   }
 
   heard(peer: NodeId, state: StateSum): void {
@@ -143,7 +143,7 @@ export class CorruptionCheck {
     this.#group.trace({
       name: 'state-differs',
       level: 'error',
-      facts: { instance, peer, machines: machines.join(', ') || null, ...sums, majority },
+      fields: { instance, peer, machines: machines.join(', ') || null, ...sums, majority },
     });
     if (majority !== 'theirs' || !this.#health.isRunning) return;
     this.#differs({ version: instance, machines, ...sums, peers: votersWith(theirs) });
@@ -164,7 +164,7 @@ export class CorruptionCheck {
     this.differences++;
     const machines = differing.map(([{ name }]) => name).join(', ');
     const detail = `${versions}, and their states differ; check that each new rule, and digest, waits for the version in its context`;
-    trace({ name: 'state-differs', level: 'warn', facts: { instance: mine.instance, peer, machines, detail } });
+    trace({ name: 'state-differs', level: 'warn', fields: { instance: mine.instance, peer, machines, detail } });
   }
 
   #differs(found: Pick<Difference, 'version' | 'machines' | 'mine' | 'theirs' | 'peers'>): void {

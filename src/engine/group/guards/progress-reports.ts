@@ -62,7 +62,7 @@ export class ProgressReports {
     const own = this.#gid;
     if (gid !== null && own !== null && gid !== own) {
       // The handshake could not detect this, because one of the two clusters did not exist yet.
-      this.#group.trace({ name: 'other-cluster', level: 'warn', facts: { peer: id } });
+      this.#group.trace({ name: 'other-cluster', level: 'warn', fields: { peer: id } });
       this.#group.transport.disconnect(id);
       return;
     }
@@ -73,7 +73,7 @@ export class ProgressReports {
     if (state !== null) this.#corruptionCheck.heard(id, state);
     const open = this.#group.loop.replica?.open ?? null;
     if (open === null || lastChosen < open) return;
-    // This node lags, and may not reach the node that counts majorities. The replica learns this from a question about
+    // This node lags, and may not reach the node that counts majorities. The replica learns this from a request about
     // an instance beyond its log.
     this.#group.loop.input({ type: 'deliver', from: id, store, message: { type: 'ask', open: lastChosen + 1 } });
   }

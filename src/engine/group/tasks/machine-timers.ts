@@ -150,8 +150,8 @@ export class MachineTimers {
       return call();
     } catch (error) {
       if (!this.#failed.has(machine)) {
-        const facts = { machine: machine.name, reason: String(error) };
-        this.#group.trace({ name: 'timer-failed', level: 'error', facts });
+        const fields = { machine: machine.name, reason: String(error) };
+        this.#group.trace({ name: 'timer-failed', level: 'error', fields });
       }
       this.#failed.add(machine);
       return null;

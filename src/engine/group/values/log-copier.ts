@@ -132,7 +132,7 @@ export class LogCopier {
       this.#report();
       const hasAdvanced = await this.#advance(source).catch((error: unknown) => {
         if (error instanceof InvariantBroken) fatal(error);
-        if (!this.#isClosed) trace({ name: 'fetch-failed', level: 'warn', facts: { reason: String(error) } });
+        if (!this.#isClosed) trace({ name: 'fetch-failed', level: 'warn', fields: { reason: String(error) } });
         return false;
       });
       if (hasAdvanced) this.#pauseMs = RETRY_MS;
@@ -171,7 +171,7 @@ export class LogCopier {
     const before = Math.min(this.#values.firstKept, logCache.firstKept);
     if (!this.#mayWrite || (this.#detached.ranges[0]?.first ?? before) >= before) return;
     await this.freeSpace(before).catch((error: unknown) => {
-      trace({ name: 'trim-failed', level: 'warn', facts: { before, reason: String(error) } });
+      trace({ name: 'trim-failed', level: 'warn', fields: { before, reason: String(error) } });
     });
   }
 

@@ -21,16 +21,16 @@ export type Send<Sent, Result> = (
   limits: TimeLimits,
 ) => Promise<readonly (Result | PaxmeshError)[]>;
 
-interface LaneLimits {
+interface QueueLimits {
   /** How many requests run at once. */
   readonly requestsMax: number;
   /** How many calls share one. */
   readonly callsMax: number;
 }
 
-export class Lane<Sent, Result extends object> {
+export class CallQueue<Sent, Result extends object> {
   readonly #context: CallContext;
-  readonly #limits: LaneLimits;
+  readonly #limits: QueueLimits;
   readonly #send: Send<Sent, Result>;
   /** Calls from index `#next` on wait to be sent. */
   #calls: Call<Sent, Result>[] = [];
@@ -42,7 +42,7 @@ export class Lane<Sent, Result extends object> {
   /** For each `inOrderOf`, the calls that were sent and haven't ended, oldest first. */
   readonly #unanswered = new Map<string, Set<Call<Sent, Result>>>();
 
-  constructor(context: CallContext, limits: LaneLimits, send: Send<Sent, Result>) {
+  constructor(context: CallContext, limits: QueueLimits, send: Send<Sent, Result>) {
     this.#context = context;
     this.#limits = limits;
     this.#send = send;
