@@ -79,7 +79,7 @@ function stopOnSignal(cluster: DevCluster): Promise<void> {
   });
 }
 
-/** `token`: for the commands that it prints, or null if they need none. */
+/** Formats an event for the terminal. The commands that it suggests include `token`, unless that is null. */
 function textOf(event: DevEvent, token: string | null): string {
   const time = new Date().toLocaleTimeString('en-GB');
   const name = 'node' in event ? styled('bold', event.node) : '';
@@ -166,7 +166,7 @@ ${redisPort === null ? '' : stored}${token === null ? OPEN : ''}
 `;
 }
 
-/** For a shell. */
+/** Quotes the text as one argument of a shell command. */
 function quoted(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }

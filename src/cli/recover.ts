@@ -42,9 +42,9 @@ interface Wanted extends StoreSettings {
 
 interface Plan {
   readonly groups: readonly Gathered[];
-  /** Follows the writes of `main`. */
+  /** Assigns the recovered groups to this node. It must be committed after the writes of `main`. */
   readonly placements: readonly StoreWrite[];
-  /** The names of groups that the cluster has, and the stores don't. */
+  /** The names of the cluster's groups that are in none of the stores. */
   readonly missing: readonly string[];
 }
 
@@ -126,7 +126,7 @@ function isGathering({ group, from }: Wanted): boolean {
   return group === null && from.length > 0;
 }
 
-/** Reads stores without changing them. `node`: for Redis, unless the address begins with `ID=`. */
+/** Opens stores for reading only. A store in Redis belongs to `node`, unless its address begins with `ID=`. */
 async function reading<Result>(
   addresses: readonly string[],
   { node, from }: Wanted,
@@ -193,7 +193,7 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
   }
 }
 
-/** `storeId`: that of the store in which the groups continue, if it's another one. */
+/** Plans the recovery without writing anything. If the groups move to an empty store, `storeId` is its identity. */
 async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): Promise<Plan> {
   const { node: self, url, isCopy } = wanted;
   const atMs = Date.now();

@@ -1,4 +1,4 @@
-// Tells whether a store belongs to the cluster of the settings. Nodes of several clusters can reach the same Redis, and taking over the
+// Checks that a store belongs to the configured cluster. Nodes of several clusters can reach the same Redis, and taking over the
 // store of another cluster would mix two logs.
 import { scrypt } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -11,18 +11,18 @@ export interface ClusterIdentity {
   readonly addresses: readonly string[];
 }
 
-/** The same as a store records it. Null or empty: not known. */
+/** A ClusterIdentity in its stored form. A field is null or empty if it's unknown. */
 export interface StoredIdentity {
-  /** A proof of each secret, with spaces between. */
+  /** The hashes of the secrets, separated by spaces. */
   readonly secret: string | null;
-  /** The same for the addresses. */
+  /** The addresses, separated by spaces. */
   readonly addresses: string | null;
 }
 
 const stretch = promisify<string, string, number, Buffer>(scrypt);
 const PROOF_BYTES = 16;
 
-/** Stretched, so that a reader of the store cannot try many secrets quickly. */
+/** Hashes the secrets with scrypt, so that they're hard to guess even with access to the store. */
 export async function storedIdentity({ secrets, addresses }: ClusterIdentity): Promise<StoredIdentity> {
   const proofs = await Promise.all(secrets.map((secret) => stretch(secret, 'paxmesh store', PROOF_BYTES)));
   return {

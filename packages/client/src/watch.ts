@@ -9,7 +9,7 @@ export interface Entry<Value = unknown> {
   readonly value: Value;
   /** Identifies the write that stored the value. */
   readonly etag: string;
-  /** The remaining time in answers of `entry` and `list`, if the key expires. */
+  /** The time until the key expires, if it does. Only `entry` and `list` return it. */
   readonly expiresInMs?: number;
 }
 
@@ -41,7 +41,7 @@ export const WATCH_OPTIONS = { signal: true } as const;
 const MIRROR_OPTIONS = { signal: true, defaults: true, onError: true } as const;
 
 type Put = { readonly type: 'put'; readonly key: string; readonly etag: string } & EncodedValue;
-/** The state after a change with an `id` is that of one instance, so any node can continue from there. */
+/** A frame with an `id` completes the changes of an instance, so a watch can resume from it on any node. */
 type Frame = (Put | Delete | { readonly type: 'reset' | 'ready' | 'bookmark' }) & { readonly id?: string };
 
 /**
@@ -62,7 +62,7 @@ async function* steps<Value>(
   /** Everything received since `after`, by key. */
   let arrived = new Map<string, Put | Delete>();
   const request = () => {
-    // A new connection begins behind `after`.
+    // A new connection repeats everything since `after`.
     arrived = new Map();
     return { method: 'GET', path: '/kv', query: { prefix, watch: true, after, read: 'local' }, signal } as const;
   };

@@ -32,7 +32,7 @@ export class Applier {
   #closed = false;
   /** True while the state is wrong. A checkpoint will replace it, so nothing is applied to it. */
   isStopped = false;
-  /** True while the group is halted at a command of an old version of its machine. A later checkpoint ends that. */
+  /** True while the group is halted because a command needs a machine version that was removed. A later checkpoint skips it. */
   lacksOldRule = false;
 
   constructor(group: Uses) {

@@ -1,6 +1,5 @@
-// How the rows of a table are written, in the log and in snapshots: as the members that differ from the former row, by
-// their number. A later version can add members at the end, which rows of an earlier one leave at their first value: null,
-// 0, false or an empty text.
+// Encodes table rows for the log and for snapshots. The members of a row are numbered, and only those that changed are written.
+// A later version can append members, which keep their default in older rows: null, 0, false or an empty string.
 import { bytesOfText, sumOfText } from './text-bytes.js';
 
 /** Writes a member that is not plain JSON, or of which only a part changes. */
@@ -13,7 +12,7 @@ export interface MemberFormat<Value> {
   show?(written: unknown): unknown;
 }
 
-/** All members that are stored, and how. Null: as JSON. */
+/** The format of each stored member, or null for plain JSON. */
 export type Members<Row> = { readonly [Name in keyof Row]?: MemberFormat<Row[Name]> | null };
 
 /** The members that changed: a number, its value, the next number, its value, … */
@@ -27,7 +26,7 @@ export class Size {
   bytes = 0;
   checksum = 0;
 
-  /** `name` is that of the row. */
+  /** Starts with the size and checksum of the row's name. */
   constructor(name = '') {
     this.text(name);
   }
@@ -117,7 +116,7 @@ export class RowFormat<Row extends object> {
     return copy;
   }
 
-  /** Empty members count for nothing, so that those of a later version change neither sizes nor checksums of old rows. */
+  /** Skips empty members, so that adding a member in a later version doesn't change the sizes and checksums of old rows. */
   measure(row: Row, size: Size): void {
     const { members } = this;
     for (let index = 0; index < members.length; index++) {

@@ -1,4 +1,4 @@
-/** Lets asynchronous operations run one at a time, in the order in which they ask. */
+/** Runs asynchronous operations one at a time, in the order of their arrival. */
 export class Mutex {
   #isHeld = false;
   readonly #waiting: (() => void)[] = [];
@@ -12,7 +12,7 @@ export class Mutex {
     return this.#waiting.length > 0;
   }
 
-  /** Resolves when the operations that have asked so far have ended. */
+  /** Resolves when all operations that are now running or waiting have ended. */
   get idle(): Promise<void> {
     return this.run(() => undefined);
   }
