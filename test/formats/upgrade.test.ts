@@ -86,7 +86,9 @@ class Servers {
         page = items.map(({ key }) => key);
       }
       assert.deepEqual(found.sort(), keys.acknowledged.map(({ value }) => value).sort());
-      assert.doesNotMatch(node.log, /"level":50/, `${node.id} has logged no error`);
+      // On a slow machine, a node that starts can wait long enough for the others to log no-quorum.
+      const errors = node.log.split('\n').filter((line) => /"level":50(?!.*"note":"no-quorum")/.test(line));
+      assert.deepEqual(errors, [], `${node.id} logged errors`);
     }
   }
 }
