@@ -16,8 +16,8 @@ Runs both simulators with new seeds, every chaos program, the mutants, the explo
 on a busy machine and the rehearsal of a release. Fails if one of them finds a violation, doesn't finish, or can't be run.
 Needs Linux, root, Go, micromamba, and the programs that ".ci/install --soak" installs.
 
-  --minutes N          length of the pass on two cores (default 60). The searches get the time that the other checks leave. Nothing is
-                       left out or cut short, so a pass takes at least 40 minutes
+  --minutes N          length of the pass on two cores (default 60). Each long life gets a third of the time beyond the first hour,
+                       and the searches get what the other checks leave. Nothing is left out, so a pass takes at least 50 minutes
   --seed N             first seed of each search (default: a random one)
   --only TEXT          runs only the checks whose name contains the text
   --without-porcupine  doesn't check the order of the app's calls, so that Go isn't needed

@@ -25,11 +25,16 @@ export interface Settings {
 const OVERHEAD_MINUTES = 0.5;
 const SEARCH_MINUTES_MIN = 0.25;
 const SIM_SEEDS_PER_MINUTE = 220;
-/** Consecutive seeds take turns with the workloads, and a soak of an hour must reach all of them. */
 const WORLD_SEEDS_PER_MINUTE = 12;
+/** Consecutive seeds of the world take turns with the workloads, and each soak must reach all of them. */
+const SEEDS_MIN = 30;
+/** The time in which a long life has each kind of incident once. */
+const LIFE_MINUTES_MIN = 4;
+/** Each of the two long lives gets this part of the time beyond the first hour. */
+const LIFE_SHARE = 1 / 3;
 const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenced', 'cluster/pool'];
 
-/** Some checks take as long as they take. The searches share the rest of the time equally, but each always runs. */
+/** Some checks have a fixed length. The searches share equally what those and the long lives leave, but each always runs. */
 export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly Check[] {
   const checker = usesPorcupine ? [] : ['--without-porcupine'];
   const fixed: Check[] = [
@@ -59,7 +64,7 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
   const simulation = (name: string, script: string, seedsPerMinute: number) => (minutes: number) => ({
     name,
     script,
-    args: [...seeded, '--count', String(Math.ceil((minutes + OVERHEAD_MINUTES) * seedsPerMinute))],
+    args: [...seeded, '--count', String(Math.max(SEEDS_MIN, Math.ceil((minutes + OVERHEAD_MINUTES) * seedsPerMinute)))],
     minutes: minutes + OVERHEAD_MINUTES,
   });
   const searches = [
@@ -79,9 +84,14 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
     chaos('full Redis', 'chaos:full', [...seeded, '--store', 'redis']),
     chaos('full memory', 'chaos:memory', []),
   ];
-  const left = fixed.reduce((rest, check) => rest - check.minutes, minutes);
+  const lifeMinutes = LIFE_MINUTES_MIN + Math.floor(LIFE_SHARE * Math.max(0, minutes - 60));
+  const lives = [
+    chaos('long life', 'chaos:life', seeded)(lifeMinutes),
+    chaos('long life of a pool', 'chaos:life', [...seeded, '--pool'])(lifeMinutes),
+  ];
+  const left = [...fixed, ...lives].reduce((rest, check) => rest - check.minutes, minutes);
   const share = Math.max(SEARCH_MINUTES_MIN, Math.floor((4 * left) / searches.length) / 4 - OVERHEAD_MINUTES);
-  return [...searches.map((search) => search(share)), ...fixed];
+  return [...searches.map((search) => search(share)), ...fixed, ...lives];
 }
 
 /** `server` returns the path of the program. .ci/run covers Redis 7. */

@@ -72,6 +72,14 @@ export class ValueHistory {
     return this.#acknowledged.reduce((last, { instanceId }) => Math.max(last, instanceId), -1);
   }
 
+  /** Returns the history until now, which a backup that begins now must have. */
+  copy(): ValueHistory {
+    const copy = new ValueHistory(this.group, this.keepInstances, this.#bytesMax, this.#random, { ...this.#totals });
+    copy.#acknowledged = this.#acknowledged.map((value) => ({ ...value }));
+    for (const digest of this.#refused) copy.#refused.add(digest);
+    return copy;
+  }
+
   async write(url: string): Promise<void> {
     const stream = STREAMS[this.#random.below(2 * STREAMS.length)];
     const value = `${this.#count++} `.padEnd(this.#bytesMax * this.#random.next() ** 3, 'x');

@@ -1,6 +1,6 @@
 // Creates a file system for the store of one node on a loop device, so that tests can fill it and cut its power. Needs root on Linux.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, statfsSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -35,6 +35,12 @@ export class Volume {
 
   get hasPower(): boolean {
     return this.#hasPower;
+  }
+
+  /** Doesn't count the blocks that `fill` took. */
+  get usedBytes(): number {
+    const { blocks, bfree, bsize } = statfsSync(this.directory);
+    return (blocks - bfree) * bsize - 512 * (statSync(this.#filler, { throwIfNoEntry: false })?.blocks ?? 0);
   }
 
   /** Uses all free blocks. */

@@ -1,0 +1,144 @@
+// The two deployments of the long life. Each server has its own network namespace, and each node its own store.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { membersAt } from '../../cluster/admin-requests.js';
+import { Cluster } from '../../cluster/cluster.js';
+import { paxmesh } from '../../cluster/command.js';
+import { isolate } from '../../cluster/network.js';
+import { CLI, eventually, type NodeProcess } from '../../cluster/node-process.js';
+import { SECRET, TestPool } from '../../cluster/pool.js';
+import type { RedisServer } from '../../redis-server.js';
+import { Machines } from '../machines.js';
+import { Volume } from '../volume.js';
+
+export const NODES = ['a', 'b', 'c'] as const;
+export type NodeId = (typeof NODES)[number];
+
+type Settings = Readonly<Record<string, string>>;
+
+/** A cluster that was restored from a backup. */
+export interface Copy {
+  readonly nodes: readonly NodeProcess[];
+  close(): Promise<void>;
+}
+
+export interface Deployment {
+  /** Has the logs of the servers. */
+  readonly directory: string;
+  /** The first one is the veteran, which is never restarted. It starts with node a. */
+  readonly servers: readonly [NodeProcess, ...NodeProcess[]];
+  storeBytes(node: NodeId): Promise<number>;
+  cutOff(server: NodeProcess): void;
+  fill(node: NodeId): Promise<void>;
+  /** Ends all cuts, and frees the stores that were filled. */
+  heal(): Promise<void>;
+  /** Gives a node an empty store. */
+  renew(node: NodeId): Promise<void>;
+  /** Waits until all servers are ready and all nodes vote. */
+  untilReady(): Promise<void>;
+  /** Starts a second cluster of the same kind. */
+  restore(backup: string): Promise<Copy>;
+  close(): Promise<void>;
+}
+
+const SETTINGS: Settings = {
+  PAXMESH_GROUPS: 'main,archive,bank',
+  PAXMESH_MACHINES: join(import.meta.dirname, 'tally.js'),
+};
+/** The same size as a volume. */
+const MAXMEMORY = '768mb';
+
+/** Starts three servers that keep their logs in ext4 volumes. `ofVeteran` has more settings for the first one. */
+export async function startWithFiles(ofVeteran: Settings): Promise<Deployment> {
+  const disks = mkdtempSync(join(tmpdir(), 'paxmesh-disks-'));
+  const volumes = { a: new Volume(disks, 'a'), b: new Volume(disks, 'b'), c: new Volume(disks, 'c') };
+  const storeOf = (node: string) => join(disks, node, 'store');
+  const network = await Machines.start(NODES);
+  const cluster = await Cluster.start({
+    network,
+    program: [CLI, 'serve', '--insecure'],
+    env: { ...SETTINGS, PAXMESH_CLUSTER_SECRET: SECRET },
+    envOf: (node) => ({ PAXMESH_STORE: `embedded:${storeOf(node)}`, ...(node === 'a' && ofVeteran) }),
+  });
+  const veteran = cluster.node('a');
+  return {
+    directory: cluster.directory,
+    servers: [veteran, ...cluster.others(veteran)],
+    storeBytes: async (node) => volumes[node].usedBytes,
+    cutOff: ({ id }) => isolate(network, id, NODES),
+    fill: async (node) => volumes[node].fill(),
+    async heal() {
+      network.heal();
+      for (const node of NODES) volumes[node].makeRoom();
+    },
+    async renew(node) {
+      await cluster.node(node).kill();
+      rmSync(storeOf(node), { recursive: true });
+      cluster.node(node).start();
+    },
+    async untilReady() {
+      await cluster.untilReady();
+      await eventually('all nodes vote', async () =>
+        (await membersAt(veteran)).every(({ live, needsReadmission }) => live && !needsReadmission),
+      );
+    },
+    async restore(backup) {
+      const copy = await Cluster.make({ env: SETTINGS });
+      const { status, stderr } = await paxmesh(['restore', backup], { env: copy.node('a').settings });
+      assert.equal(status, 0, stderr);
+      copy.startAll();
+      await copy.untilReady();
+      return copy;
+    },
+    async close() {
+      await cluster.close();
+      for (const node of NODES) volumes[node].close();
+      rmSync(disks, { recursive: true });
+    },
+  };
+}
+
+/** Starts a pool of four processes on three Redis servers. `ofVeteran` has more settings for the first process. */
+export async function startPool(ofVeteran: Settings): Promise<Deployment> {
+  const pool = await TestPool.make(NODES.length, { hasNamespaces: true });
+  const redisOf = (node: NodeId) => pool.servers[NODES.indexOf(node)] as RedisServer;
+  const limit = async (node: NodeId, size: string) =>
+    void (await redisOf(node).call('CONFIG', 'SET', 'maxmemory', size));
+  const storeBytes = async (node: NodeId) =>
+    Number(/used_memory:(\d+)/.exec(String(await redisOf(node).call('INFO', 'memory')))?.[1]);
+  for (const node of NODES) await limit(node, MAXMEMORY);
+  const veteran = await pool.launch({ ...SETTINGS, ...ofVeteran });
+  await eventually('the first process has node a', async () => (await pool.holderOf('a')) === veteran);
+  const servers = [veteran, ...(await pool.start(NODES.length, SETTINGS))] as const;
+  return {
+    directory: pool.directory,
+    servers,
+    storeBytes,
+    cutOff: (server) => pool.cutOff(server),
+    fill: async (node) => limit(node, String(await storeBytes(node))),
+    async heal() {
+      pool.heal();
+      for (const node of NODES) await limit(node, MAXMEMORY);
+    },
+    async renew(node) {
+      await redisOf(node).kill();
+      await redisOf(node).wipe();
+      await pool.restart(redisOf(node));
+      await limit(node, MAXMEMORY);
+    },
+    async untilReady() {
+      for (const server of servers) await server.untilReady();
+      await pool.untilReady();
+    },
+    async restore(backup) {
+      const copy = await TestPool.make(NODES.length);
+      await copy.command('restore', backup);
+      await copy.start(NODES.length, SETTINGS);
+      await copy.untilReady();
+      return copy;
+    },
+    close: () => pool.close(),
+  };
+}

@@ -1,0 +1,88 @@
+// Measures the veteran throughout the long life, plots the figures, and checks that it doesn't leak.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { median } from '../../../bench/figures.js';
+import { eventually } from '../../cluster/node-process.js';
+import type { Deployment } from './deployments.js';
+
+const PLOTS = fileURLToPath(new URL('test/chaos/life/plots.gnuplot', import.meta.resolve('#package.json')));
+const COLUMNS = [
+  'minute',
+  'residentMb',
+  'heapMb',
+  'buffersMb',
+  'openFiles',
+  'storeMb',
+  'medianMs',
+  'longestMs',
+] as const;
+/** Caches and the table of idempotency keys fill up during this time. */
+const WARM_UP_MINUTES = 30;
+/** How much a figure can rise from the first third of the time after the warm-up to the last third. */
+const GROWTH_MAX = { residentMb: 50, heapMb: 5, buffersMb: 20, openFiles: 20 } as const;
+
+type Sample = Readonly<Record<(typeof COLUMNS)[number], number>>;
+
+export class Samples {
+  readonly #path: string;
+  readonly #samples: Sample[] = [];
+
+  /** Writes the files `path`.csv and `path`.svg. */
+  constructor(path: string) {
+    this.#path = path;
+    writeFileSync(`${path}.csv`, `${COLUMNS}\n`);
+  }
+
+  /** The settings that let the veteran report its memory. */
+  get settings(): Readonly<Record<string, string>> {
+    return { NODE_OPTIONS: `--import ${import.meta.resolve('./probe.js')}`, PROBE_FILE: this.#probeFile };
+  }
+
+  /** `commitTimes` are those since the last sample, in ms. */
+  async take(minute: number, deployment: Deployment, commitTimes: readonly number[]): Promise<void> {
+    const [veteran] = deployment.servers;
+    assert.ok(veteran.isRunning, `the veteran exited: ${veteran.stderr}`);
+    writeFileSync(this.#probeFile, '');
+    veteran.signal('SIGUSR2');
+    await eventually('the veteran reports its memory', () => readFileSync(this.#probeFile, 'utf8').endsWith('\n'));
+    const memory: NodeJS.MemoryUsage = JSON.parse(readFileSync(this.#probeFile, 'utf8'));
+    rmSync(this.#probeFile);
+    const sample: Sample = {
+      minute,
+      residentMb: memory.rss / 1e6,
+      heapMb: memory.heapUsed / 1e6,
+      buffersMb: memory.arrayBuffers / 1e6,
+      openFiles: readdirSync(`/proc/${veteran.pid}/fd`).length,
+      storeMb: (await deployment.storeBytes('a')) / 1e6,
+      medianMs: commitTimes.length > 0 ? median(commitTimes) : Number.NaN,
+      longestMs: commitTimes.length > 0 ? Math.max(...commitTimes) : Number.NaN,
+    };
+    this.#samples.push(sample);
+    appendFileSync(`${this.#path}.csv`, `${COLUMNS.map((column) => Number(sample[column].toFixed(2)))}\n`);
+  }
+
+  plot(title: string): void {
+    execFileSync('gnuplot', ['-c', PLOTS, this.#path, title]);
+  }
+
+  /** Throws if the veteran leaks. Otherwise, returns a description of its growth. */
+  checkGrowth(): string {
+    if ((this.#samples.at(-1)?.minute ?? 0) < 2 * WARM_UP_MINUTES) return 'too short to check for leaks';
+    const warm = this.#samples.filter(({ minute }) => minute > WARM_UP_MINUTES);
+    const third = Math.floor(warm.length / 3);
+    const changes = Object.entries(GROWTH_MAX).map(([column, growthMax]) => {
+      const figures = warm.map((sample) => sample[column as keyof Sample]);
+      const [early, late] = [median(figures.slice(0, third)), median(figures.slice(-third))];
+      const change = `${column} from ${early.toFixed(0)} to ${late.toFixed(0)}`;
+      assert.ok(late - early <= growthMax, `the veteran leaks: ${change}`);
+      return change;
+    });
+    return changes.join(', ');
+  }
+
+  get #probeFile(): string {
+    return `${this.#path}.probe`;
+  }
+}
