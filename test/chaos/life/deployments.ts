@@ -27,8 +27,10 @@ export interface Copy {
 export interface Deployment {
   /** Has the logs of the servers. */
   readonly directory: string;
-  /** The first one is the veteran, which is never restarted. It starts with node a. */
+  /** The first one is the veteran, which is never restarted. */
   readonly servers: readonly [NodeProcess, ...NodeProcess[]];
+  /** The node that the veteran starts with. */
+  readonly veteranNode: NodeId;
   storeBytes(node: NodeId): Promise<number>;
   cutOff(server: NodeProcess): void;
   fill(node: NodeId): Promise<void>;
@@ -66,6 +68,7 @@ export async function startWithFiles(ofVeteran: Settings): Promise<Deployment> {
   return {
     directory: cluster.directory,
     servers: [veteran, ...cluster.others(veteran)],
+    veteranNode: 'a',
     storeBytes: async (node) => volumes[node].usedBytes,
     cutOff: ({ id }) => isolate(network, id, NODES),
     fill: async (node) => volumes[node].fill(),
@@ -110,11 +113,14 @@ export async function startPool(ofVeteran: Settings): Promise<Deployment> {
     Number(/used_memory:(\d+)/.exec(String(await redisOf(node).call('INFO', 'memory')))?.[1]);
   for (const node of NODES) await limit(node, MAXMEMORY);
   const veteran = await pool.launch({ ...SETTINGS, ...ofVeteran });
-  await eventually('the first process has node a', async () => (await pool.holderOf('a')) === veteran);
+  const holders = () => Promise.all(NODES.map((node) => pool.holderOf(node)));
+  await eventually('the first process has a node', async () => (await holders()).includes(veteran));
+  const veteranNode = NODES[(await holders()).indexOf(veteran)] as NodeId;
   const servers = [veteran, ...(await pool.start(NODES.length, SETTINGS))] as const;
   return {
     directory: pool.directory,
     servers,
+    veteranNode,
     storeBytes,
     cutOff: (server) => pool.cutOff(server),
     fill: async (node) => limit(node, String(await storeBytes(node))),

@@ -1,5 +1,5 @@
 # Plots ARG1.csv, which samples.ts writes, to ARG1.svg. ARG2 is the title.
-set terminal svg size 900,520 font "sans-serif,13" background "white"
+set terminal svg size 900,560 font "sans-serif,13" background "white"
 set output ARG1 . ".svg"
 set datafile separator comma
 data = ARG1 . ".csv"
@@ -17,7 +17,7 @@ set lmargin 8
 set autoscale xfixmax
 set xrange [0:]
 set yrange [0:]
-set format x "%g min"
+set xlabel "minutes" offset 0,0.7 textcolor "#6b7280"
 
 set multiplot layout 2,2 title ARG2 font ",15"
 set title "Memory of the server that is never restarted (MB)"
@@ -28,10 +28,12 @@ set title "Its open files and sockets"
 plot data using "minute":"openFiles" notitle
 set title "Size of its store (MB)"
 plot data using "minute":"storeMb" notitle
-set title "Time of a commit, including outages (ms)"
+set title "Time of a commit, including outages"
 unset offsets
 set logscale y
-set yrange [1:500000]
+unset mytics
+set yrange [1:1e6]
+set ytics ("1 ms" 1, "10 ms" 10, "100 ms" 100, "1 s" 1e3, "10 s" 1e4, "100 s" 1e5)
 plot data using "minute":"medianMs" title "median", \
   "" using "minute":"longestMs" title "longest" with points pointtype 7 pointsize 0.3
 unset multiplot

@@ -12,7 +12,7 @@ import { namespaceFault } from '../machines.js';
 import { volumeFault } from '../volume.js';
 import { Clients } from './clients.js';
 import { NODES, startPool, startWithFiles } from './deployments.js';
-import { Samples } from './samples.js';
+import { checkGrowth, Samples } from './samples.js';
 
 const USAGE = `usage: npm run chaos:life -- [--pool] [--seed N] [--minutes N] [--think-ms N]
 
@@ -75,7 +75,7 @@ const INCIDENTS: Readonly<Record<string, () => Promise<void>>> = {
     for (const node of NODES) if (node === first || random.next() < 0.5) await deployment.fill(node);
     await outage();
   },
-  'empty store': () => deployment.renew(pick(['b', 'c'])),
+  'empty store': () => deployment.renew(pick(NODES.filter((node) => node !== deployment.veteranNode))),
   async 'new master'() {
     await command('master', 'transfer', pick(NODES));
   },
@@ -129,7 +129,7 @@ async function live(): Promise<void> {
   print(`${minutes} minutes; all acknowledged writes are there; the plots are in ${output}.svg`);
   print(`  incidents: ${[...counts].map((pair) => pair.join(' ')).join(', ')}`);
   print(`  clients: ${clients.summary}`);
-  print(`  veteran: ${samples.checkGrowth()}`);
+  print(`  veteran: ${checkGrowth(samples.all)}`);
 }
 
 /** Causes the incidents in rounds, each of which has all kinds in a random order. */

@@ -23,11 +23,11 @@ const WARM_UP_MINUTES = 30;
 /** How much a figure can rise from the first third of the time after the warm-up to the last third. */
 const GROWTH_MAX = { residentMb: 50, heapMb: 5, buffersMb: 20, openFiles: 20 } as const;
 
-type Sample = Readonly<Record<(typeof COLUMNS)[number], number>>;
+export type Sample = Readonly<Record<(typeof COLUMNS)[number], number>>;
 
 export class Samples {
   readonly #path: string;
-  readonly #samples: Sample[] = [];
+  readonly all: Sample[] = [];
 
   /** Writes the files `path`.csv and `path`.svg. */
   constructor(path: string) {
@@ -55,11 +55,11 @@ export class Samples {
       heapMb: memory.heapUsed / 1e6,
       buffersMb: memory.arrayBuffers / 1e6,
       openFiles: readdirSync(`/proc/${veteran.pid}/fd`).length,
-      storeMb: (await deployment.storeBytes('a')) / 1e6,
+      storeMb: (await deployment.storeBytes(deployment.veteranNode)) / 1e6,
       medianMs: commitTimes.length > 0 ? median(commitTimes) : Number.NaN,
       longestMs: commitTimes.length > 0 ? Math.max(...commitTimes) : Number.NaN,
     };
-    this.#samples.push(sample);
+    this.all.push(sample);
     appendFileSync(`${this.#path}.csv`, `${COLUMNS.map((column) => Number(sample[column].toFixed(2)))}\n`);
   }
 
@@ -67,22 +67,22 @@ export class Samples {
     execFileSync('gnuplot', ['-c', PLOTS, this.#path, title]);
   }
 
-  /** Throws if the veteran leaks. Otherwise, returns a description of its growth. */
-  checkGrowth(): string {
-    if ((this.#samples.at(-1)?.minute ?? 0) < 2 * WARM_UP_MINUTES) return 'too short to check for leaks';
-    const warm = this.#samples.filter(({ minute }) => minute > WARM_UP_MINUTES);
-    const third = Math.floor(warm.length / 3);
-    const changes = Object.entries(GROWTH_MAX).map(([column, growthMax]) => {
-      const figures = warm.map((sample) => sample[column as keyof Sample]);
-      const [early, late] = [median(figures.slice(0, third)), median(figures.slice(-third))];
-      const change = `${column} from ${early.toFixed(0)} to ${late.toFixed(0)}`;
-      assert.ok(late - early <= growthMax, `the veteran leaks: ${change}`);
-      return change;
-    });
-    return changes.join(', ');
-  }
-
   get #probeFile(): string {
     return `${this.#path}.probe`;
   }
+}
+
+/** Throws if the veteran leaks. Otherwise, returns a description of its growth. */
+export function checkGrowth(samples: readonly Sample[]): string {
+  if ((samples.at(-1)?.minute ?? 0) < 2 * WARM_UP_MINUTES) return 'too short to check for leaks';
+  const warm = samples.filter(({ minute }) => minute > WARM_UP_MINUTES);
+  const third = Math.floor(warm.length / 3);
+  const changes = Object.entries(GROWTH_MAX).map(([column, growthMax]) => {
+    const figures = warm.map((sample) => sample[column as keyof Sample]);
+    const [early, late] = [median(figures.slice(0, third)), median(figures.slice(-third))];
+    const change = `${column} from ${early.toFixed(0)} to ${late.toFixed(0)}`;
+    assert.ok(late - early <= growthMax, `the veteran leaks: ${change}`);
+    return change;
+  });
+  return changes.join(', ');
 }
