@@ -92,7 +92,7 @@ const REFUSED: readonly (readonly [string, object, RegExp])[] = [
     { ...NODE, leasems: 2000 },
     /^paxmesh: leasems is not an option \(did you mean leaseMs\?\)/,
   ],
-  ['an address to listen on', { ...NODE, listen: '127.0.0.1:1' }, /^paxmesh: listen is not an option/],
+  ['an address to listen on', { ...NODE, listen: '127.0.0.1:1' }, /^paxmesh: listen is not an option$/],
   ['a store that forgets', { ...NODE, store: 'memory:' }, /^paxmesh: store memory: .*allowUnsafeStore: true/],
   [
     'others without a secret',

@@ -40,12 +40,12 @@ export const writeHeaders = {
   'Idempotency-Replayed': header('This is the answer to an earlier request with the same key', { enum: ['true'] }),
 };
 
-export const nameParams = (what: string) =>
+export const nameParams = (what: string, bytesMax = KEY_BYTES_MAX) =>
   Type.Object({
     ...GroupParams.properties,
     name: Type.String({
       minLength: 1,
-      maxLength: KEY_BYTES_MAX,
-      description: `${what}, 1 to ${KEY_BYTES_MAX} bytes of UTF-8 without NUL`,
+      maxLength: bytesMax,
+      description: `${what}, 1 to ${bytesMax} bytes of UTF-8 without NUL`,
     }),
   });
