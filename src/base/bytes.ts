@@ -17,6 +17,17 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
+/**
+ * Returns these bytes in a form that a cache can keep. Small buffers are parts of a shared one of several kilobytes, which stays in
+ * memory as long as any of them does, so those are copied.
+ */
+export function unpooled(bytes: Uint8Array): Buffer {
+  if (2 * bytes.length >= bytes.buffer.byteLength) return asBuffer(bytes);
+  const copy = Buffer.allocUnsafeSlow(bytes.length);
+  copy.set(bytes);
+  return copy;
+}
+
 let lastName = { name: '', bytes: Buffer.alloc(0) };
 
 /** Returns a name in UTF-8, for `ByteReader.isNext`. It keeps the last one, because a reader looks for it in one record after another. */

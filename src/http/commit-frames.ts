@@ -1,6 +1,7 @@
 // Turns a part of the log into the frames of a feed. They share one buffer, into which the values are copied as bytes, because
 // decoding and encoding them would take much longer.
 import { isUtf8 } from 'node:buffer';
+import { unpooled } from '../base/bytes.js';
 import type { InstanceId } from '../core/ids.js';
 import type { Commit, ValueView } from '../engine/views.js';
 import { ESCAPE_FACTOR } from './schemas/batch.js';
@@ -104,7 +105,7 @@ function fillIn(template: Buffer, values: readonly Buffer[]): Buffer {
     read = zero + 1;
   }
   template.copy(filled, written, read);
-  return filled;
+  return unpooled(filled);
 }
 
 function escapedFrame(part: Part): CommitFrame {

@@ -57,6 +57,20 @@ test('large entries leave memory as soon as they are on disk and there are enoug
   assert.equal((await recent.read(99, 1, 1)).length, 1);
 });
 
+test('small entries stay within the limit, even if their bytes are parts of larger buffers', async () => {
+  const recent = await log();
+  recent.begin(0, 0, 0);
+  const before = liveMemory();
+  for (let instance = 0; instance < RECENT_ENTRIES_MAX; instance++) {
+    recent.push({ ...entry(instance), value: { id: `v${instance}`, bytes: Buffer.alloc(8192, 7).subarray(0, 100) } });
+    recent.durable(instance);
+  }
+  const after = liveMemory();
+  const kept = after.arrayBuffers + after.heapUsed - before.arrayBuffers - before.heapUsed;
+  assert.ok(kept < 2 * BYTES_MAX, `${kept} bytes are kept`);
+  assert.deepEqual((await recent.read(RECENT_ENTRIES_MAX - 1, 1, 1))[0]?.value.bytes, Buffer.alloc(100, 7));
+});
+
 test('an installed checkpoint replaces the log up to its instance', async () => {
   const recent = await log();
   recent.begin(0, 0, 0);
