@@ -13,7 +13,7 @@ jobs:
         node: [20, 24]
     runs-on: ubuntu-latest
     container: node:${{ matrix.node }}-bookworm
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
