@@ -274,7 +274,8 @@ function changesTowards(main: Membership, current: Membership): readonly Members
     if (own.role !== 'voter' && votersOf(current).some(({ replaces }) => replaces === id)) return [];
     if (own.url !== url || requestedRole(own) !== role) {
       const isPossible = role === 'voter' || mayLose(own);
-      return isPossible ? [{ op: 'update', ...basis, id, url, role }] : [];
+      // Members can swap addresses, so another one might still have this URL here.
+      return isPossible ? [{ op: 'update', ...basis, id, url, role, isExchange: true }] : [];
     }
     const isReadmitted = member.role === 'voter' && own.role === 'voter' && own.store !== null && own.store !== store;
     return isReadmitted && store !== null ? [{ op: 'readmit', ...basis, id, store }] : [];
