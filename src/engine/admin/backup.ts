@@ -9,6 +9,7 @@ import {
   readArchive,
   writeArchive,
 } from '../../state/snapshot/archive.js';
+import { SnapshotFailed } from '../../state/snapshot/group-snapshot.js';
 import { type GroupList, MAIN } from '../../state/system/groups.js';
 import { InstanceLost, isErrorCode, lossOf, PaxmeshError, StoreUnusable, storeUnavailable } from '../errors.js';
 import type { GroupHosts } from '../fleet/group-hosts.js';
@@ -59,7 +60,7 @@ interface Captured {
 /**
  * Resolves when the state is captured, with everything that was acknowledged before the call. If reading it fails later,
  * the stream ends with an error and without its end mark. Throws halted, no-quorum, catching-up, or command-rejected if a machine
- * does not support snapshots, with the names of the groups. The caller must read the stream to its end, or fire `signal`.
+ * cannot write a snapshot, with the names of the groups. The caller must read the stream to its end, or fire `signal`.
  */
 export async function backUp(
   uses: BackupUses,
@@ -208,11 +209,13 @@ async function capture(name: string, uses: BackupUses): Promise<Captured & Pick<
   const { gid } = membership.membership;
   const chain = formatChecksum(applier.checksum);
   const described = { group: name, gid, instanceId: applied, chain, machines: commandNames, stateBytes };
-  return {
-    groups: [{ described, state: budget.divide(replicated.snapshots.capture()) }],
-    log: keptValues(name, { log: values, budget }, values.firstToSave, applied),
-    added: replicated.groups.list.added,
-  };
+  const log = keptValues(name, { log: values, budget }, values.firstToSave, applied);
+  try {
+    const state = budget.divide(replicated.snapshots.capture());
+    return { groups: [{ described, state }], log, added: replicated.groups.list.added };
+  } catch (error) {
+    throw error instanceof SnapshotFailed ? new PaxmeshError('command-rejected', error.message) : error;
+  }
 }
 
 /**
