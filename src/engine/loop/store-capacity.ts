@@ -14,7 +14,7 @@ const CHECKPOINT_FACTOR = 1.1;
 const WARNING_SHARE = 0.8;
 const NEGLIGIBLE_SHARE = 0.01;
 const NAMED_GROUPS_MAX = 3;
-/** While space is short, idle groups are asked for some this often. */
+/** How often idle groups are asked to trim while space is short. */
 const REVIEW_MS = 1000;
 /** The logs of all groups are measured at most this often. */
 const MEASURED_MS = 100;
@@ -179,7 +179,7 @@ export class StoreCapacity {
     return this.free > 2 * bytes;
   }
 
-  /** Returns what this store has room for, once it has this much more. */
+  /** Returns which kinds of commands still fit after `bytes` more are written. */
   roomFor(bytes: number): Room {
     if (this.hasRoomFor(bytes)) return ROOM.all;
     const above = this.#aboveLow;

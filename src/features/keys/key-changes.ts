@@ -16,7 +16,7 @@ interface InstanceChanges {
   characters: number;
 }
 
-/** The oldest half is dropped when there are more, unless the node has less memory. */
+/** Above this size, the oldest half is dropped. A node can pass a lower limit. */
 const CHARACTERS_MAX = 32 * 1024 * 1024;
 /** Counted for each change besides its key and value, so that there are at most 20,000. */
 const CHANGE_CHARACTERS = 1600;

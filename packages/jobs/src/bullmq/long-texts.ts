@@ -30,7 +30,7 @@ function shortStacks(stacktrace: string): string {
 /** Returns an error with which BullMQ fails the job without another attempt, because its work is done. */
 export function resultRefused(error: unknown, result: string): unknown {
   const { cause } = error as Error;
-  // Workers repeat a command that took too much work. With a large result, it would always do.
+  // Workers retry after too-much-work, but a large result would fail every time.
   const isTooMuch = cause instanceof PaxmeshError && cause.code === 'too-much-work' && result.length > LARGE_MIN;
   const reason = isTooMuch ? cause : error;
   if (!(reason instanceof PaxmeshError)) return error;

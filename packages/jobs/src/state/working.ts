@@ -28,7 +28,7 @@ export interface Next {
 
 export const NO_JOB: Next = { job: null, limitedMs: 0, dueAt: 0 };
 const MINUTE_MS = 60_000;
-/** Clocks of servers that are in order differ by less. */
+/** Maximum expected clock skew between servers. */
 const CLOCK_DIFFERENCE_MS = 10_000;
 /** Maximum number of old jobs to remove when a job finishes. */
 const TRIMMED_MAX = 1000;
