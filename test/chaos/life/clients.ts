@@ -1,5 +1,5 @@
-// The clients of the long life. They wait for the end of every outage, so they know the outcome of their calls.
-// Only the log of the group "archive" grows, so the state gives the servers no reason to need more memory.
+// The clients of the long life. Most of them wait for the end of every outage, so they know the outcome of their calls.
+// The group "archive" keeps its whole log, but the state stays small, so the servers have no reason to need more memory.
 import assert from 'node:assert/strict';
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import { type Lock, Paxmesh } from '../../../packages/client/src/index.js';
@@ -12,7 +12,7 @@ import { ValueHistory } from '../value-history.js';
 const TIMEOUT_MS = 180_000;
 const KEYS = 100;
 /** Long runs write more slowly to the archive, so that all of it fits into a store. */
-const ARCHIVE_VALUES_MAX = 120_000;
+const ARCHIVE_VALUES_MAX = 60_000;
 const RETENTIONS = {
   main: { keepInstances: 5000, keepDays: 0 },
   archive: { keepDays: 3650, keepBytes: Number.MAX_SAFE_INTEGER },
@@ -37,6 +37,7 @@ export class Clients {
   readonly #ledger: Ledger;
   readonly #values = { acknowledged: 0, ofStreams: 0, compared: 0, afterBackups: 0, refused: 0, unknown: 0, read: 0 };
   readonly #acknowledged: Acknowledged;
+  readonly #lockedCounts = new Set<number>();
   #followed = 0;
   #visits = 0;
   #lastLock: Lock | null = null;
@@ -92,6 +93,7 @@ export class Clients {
         repeat(10 * thinkMs, () => this.#writeUnderLock()),
         repeat(15 * thinkMs, () => ledger.transfer(bank)),
       ]),
+      repeat(10 * archivePauseMs, () => ledger.deposit(bank)),
       repeat(thinkMs, () => this.#command()),
       repeat(3 * thinkMs, () => this.#writeKey()),
       repeat(5 * thinkMs, () => archive.read(this.#anyUrl)),
@@ -102,14 +104,22 @@ export class Clients {
     ]);
   }
 
+  /** Waits for one more acknowledged write from the writers that tolerate errors. */
+  async progress(): Promise<void> {
+    const acknowledged = this.#acknowledged;
+    const [values, { lockedWrites }] = [acknowledged.archive.length, acknowledged];
+    await eventually('a write under the lock succeeds', () => acknowledged.lockedWrites > lockedWrites, TIMEOUT_MS);
+    await eventually('the archive accepts a value', () => acknowledged.archive.length > values, TIMEOUT_MS);
+  }
+
   /** Returns a function that checks that another cluster has everything that was acknowledged until now. */
   remember(): (urls: readonly string[]) => Promise<void> {
     const expected = { ...this.#acknowledged, archive: this.#acknowledged.archive.copy() };
+    const ledger = this.#ledger.copy();
     return async (urls) => {
       await this.#compare(urls, expected);
       const copy = new Paxmesh({ urls, group: 'bank', timeoutMs: TIMEOUT_MS });
-      await this.#ledger.audit(copy);
-      await copy.propose('the copy accepts writes');
+      await Promise.race([ledger.verify(copy), runConsumers(copy, this.#random, () => pause(0))]);
       await copy.close();
     };
   }
@@ -170,6 +180,8 @@ export class Clients {
       assert.ok(count >= before, `the locked counter is ${count}, but ${before} was acknowledged`);
       await pause(this.#random.below(300));
       await lock.kv.put('locked', count + 1);
+      assert.ok(!this.#lockedCounts.has(count), `two holders of the lock both replaced ${count}`);
+      this.#lockedCounts.add(count);
       acknowledged.lockedWrites = Math.max(acknowledged.lockedWrites, count + 1);
     } catch (error) {
       if (!isPaxmeshError(error, 'lock-lost', 'precondition-failed')) throw error;

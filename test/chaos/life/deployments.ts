@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { membersAt } from '../../cluster/admin-requests.js';
+import type { MemberSeen } from '../../cluster/admin-requests.js';
 import { Cluster } from '../../cluster/cluster.js';
 import { paxmesh } from '../../cluster/command.js';
 import { isolate } from '../../cluster/network.js';
@@ -36,6 +36,8 @@ export interface Deployment {
   fill(node: NodeId): Promise<void>;
   /** Ends all cuts, and frees the stores that were filled. */
   heal(): Promise<void>;
+  /** Cuts the power of a node's disk, or kills its Redis, and starts it again. */
+  crashStore(node: NodeId): Promise<void>;
   /** Gives a node an empty store. */
   renew(node: NodeId): Promise<void>;
   /** Waits until all servers are ready and all nodes vote. */
@@ -45,8 +47,9 @@ export interface Deployment {
   close(): Promise<void>;
 }
 
+const GROUPS = ['main', 'archive', 'bank'];
 const SETTINGS: Settings = {
-  PAXMESH_GROUPS: 'main,archive,bank',
+  PAXMESH_GROUPS: GROUPS.join(),
   PAXMESH_MACHINES: join(import.meta.dirname, 'tally.js'),
 };
 /** The same size as a volume. */
@@ -76,6 +79,13 @@ export async function startWithFiles(ofVeteran: Settings): Promise<Deployment> {
       network.heal();
       for (const node of NODES) volumes[node].makeRoom();
     },
+    async crashStore(node) {
+      await cluster.node(node).freeze();
+      volumes[node].cutPower();
+      await cluster.node(node).kill();
+      volumes[node].restorePower();
+      cluster.node(node).start();
+    },
     async renew(node) {
       await cluster.node(node).kill();
       rmSync(storeOf(node), { recursive: true });
@@ -83,9 +93,7 @@ export async function startWithFiles(ofVeteran: Settings): Promise<Deployment> {
     },
     async untilReady() {
       await cluster.untilReady();
-      await eventually('all nodes vote', async () =>
-        (await membersAt(veteran)).every(({ live, needsReadmission }) => live && !needsReadmission),
-      );
+      await untilAllVote(veteran);
     },
     async restore(backup) {
       const copy = await Cluster.make({ env: SETTINGS });
@@ -109,6 +117,7 @@ export async function startPool(ofVeteran: Settings): Promise<Deployment> {
   const redisOf = (node: NodeId) => pool.servers[NODES.indexOf(node)] as RedisServer;
   const limit = async (node: NodeId, size: string) =>
     void (await redisOf(node).call('CONFIG', 'SET', 'maxmemory', size));
+  const restart = (node: NodeId) => pool.restart(redisOf(node)).then(() => limit(node, MAXMEMORY));
   const storeBytes = async (node: NodeId) =>
     Number(/used_memory:(\d+)/.exec(String(await redisOf(node).call('INFO', 'memory')))?.[1]);
   for (const node of NODES) await limit(node, MAXMEMORY);
@@ -128,15 +137,16 @@ export async function startPool(ofVeteran: Settings): Promise<Deployment> {
       pool.heal();
       for (const node of NODES) await limit(node, MAXMEMORY);
     },
+    crashStore: restart,
     async renew(node) {
       await redisOf(node).kill();
       await redisOf(node).wipe();
-      await pool.restart(redisOf(node));
-      await limit(node, MAXMEMORY);
+      await restart(node);
     },
     async untilReady() {
       for (const server of servers) await server.untilReady();
       await pool.untilReady();
+      await untilAllVote(veteran);
     },
     async restore(backup) {
       const copy = await TestPool.make(NODES.length);
@@ -147,4 +157,14 @@ export async function startPool(ofVeteran: Settings): Promise<Deployment> {
     },
     close: () => pool.close(),
   };
+}
+
+async function untilAllVote({ url }: NodeProcess): Promise<void> {
+  for (const group of GROUPS) {
+    await eventually(`all nodes vote in ${group}`, async () => {
+      const answer = await fetch(`${url}/v1/groups/${group}/members`);
+      const { members = [] } = (await answer.json()) as { readonly members?: readonly MemberSeen[] };
+      return members.filter(({ live, needsReadmission }) => live && !needsReadmission).length === NODES.length;
+    });
+  }
 }

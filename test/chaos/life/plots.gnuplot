@@ -27,7 +27,8 @@ plot data using "minute":"residentMb" title "resident", \
 set title "Its open files and sockets"
 plot data using "minute":"openFiles" notitle
 set title "Size of its store (MB)"
-plot data using "minute":"storeMb" notitle
+plot data using "minute":"storeMb" title "used", \
+  "" using "minute":"archiveMb" title "untrimmed group"
 set title "Time of a commit, including outages"
 unset offsets
 set logscale y

@@ -5,9 +5,10 @@ import { setTimeout } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { commit, fail, parseCount, parseOptions, print, works } from '../../../scripts/program.js';
 import { Random } from '../../../src/core/random.js';
-import { paxmesh } from '../../cluster/command.js';
-import { type NodeProcess, pause } from '../../cluster/node-process.js';
-import { urlsOf } from '../../cluster/pool.js';
+import { masterAt } from '../../cluster/cluster.js';
+import { paxmesh, type Ran } from '../../cluster/command.js';
+import { eventually, type NodeProcess, pause } from '../../cluster/node-process.js';
+import { readiness, urlsOf } from '../../cluster/pool.js';
 import { namespaceFault } from '../machines.js';
 import { volumeFault } from '../volume.js';
 import { Clients } from './clients.js';
@@ -17,8 +18,8 @@ import { checkGrowth, Samples } from './samples.js';
 const USAGE = `usage: npm run chaos:life -- [--pool] [--seed N] [--minutes N] [--think-ms N]
 
 Runs one cluster without a pause, while clients use the log, streams, consumers, keys, locks and a state machine. Servers are
-killed and cut off, stores are filled and emptied, backups are restored into a second cluster, and deploys are rolled back. One
-server, the veteran, is never restarted, and must not leak. At the end, every acknowledged value is compared, and compared
+killed and cut off, stores crash, fill up and are lost, backups are restored into a second cluster, and deploys are rolled back.
+One server, the veteran, is never restarted, and must not leak. At the end, every acknowledged value is compared, and compared
 again after all servers were killed and upgraded. The figures and plots go to dist/life-*. Needs Linux, root, iproute2 and gnuplot.
 
   --pool       uses a pool of four processes on three Redis servers, instead of three servers with files
@@ -34,7 +35,8 @@ const OUTAGE_MS_MAX = 25_000;
 /** The veteran of a pool keeps its node during a cut of this length, so that the node's leaks show, too. */
 const SHORT_CUT_MS = 8000;
 /** No incident is a reason for a server to log one of these events. */
-const ALARMS = /"note":"(?:values-lost|state-differs|machine-failed)".*/;
+const ALARMS =
+  /"note":"(?:values-lost|state-differs|log-differs|diverged|invariant-broken|checkpoint-damaged|machine-failed)".*/;
 
 const options = parseOptions(USAGE, {
   pool: { type: 'boolean', default: false },
@@ -56,6 +58,7 @@ const samples = new Samples(output);
 const deployment = await (options.pool ? startPool : startWithFiles)(samples.settings);
 const { servers } = deployment;
 const [veteran, ...others] = servers;
+const otherNodes = NODES.filter((node) => node !== deployment.veteranNode);
 const clients = new Clients(urlsOf(servers), new Random(seed));
 const startedAt = performance.now();
 const elapsedMs = () => performance.now() - startedAt;
@@ -73,18 +76,32 @@ const INCIDENTS: Readonly<Record<string, () => Promise<void>>> = {
   async 'full stores'() {
     const first = pick(NODES);
     for (const node of NODES) if (node === first || random.next() < 0.5) await deployment.fill(node);
+    await eventually('a server reports its full store', async () =>
+      (await Promise.all(servers.map(readiness))).some((answer) => answer.includes('store is full')),
+    );
     await outage();
   },
-  'empty store': () => deployment.renew(pick(NODES.filter((node) => node !== deployment.veteranNode))),
+  async 'crash of two stores'() {
+    await Promise.all(otherNodes.map((node) => deployment.crashStore(node)));
+  },
+  'empty store': () => deployment.renew(pick(otherNodes)),
   async 'new master'() {
-    await command('master', 'transfer', pick(NODES));
+    const master = await masterAt(veteran);
+    const next = pick(NODES.filter((node) => node !== master.node));
+    // The cluster refuses while that node lags.
+    await eventually(
+      `${next} becomes the master`,
+      async () => (await command('master', 'transfer', next)).status === 0,
+    );
   },
   async 'backup and restore'() {
     const file = join(deployment.directory, 'backup');
     const compare = clients.remember();
-    await command('backup', file);
+    const { status, stderr } = await command('backup', file);
+    assert.equal(status, 0, stderr);
     const copy = await deployment.restore(file);
     await compare(urlsOf(copy.nodes));
+    checkLogs(copy.nodes);
     await copy.close();
   },
   /** The deploy never reaches the veteran, so the machine doesn't switch to the new version. */
@@ -104,12 +121,13 @@ try {
   await deployment.untilReady();
   await clients.prepare();
   await Promise.race([live(), clients.read()]);
+  await deployment.close();
 } catch (error) {
   print(`VIOLATION with seed ${seed}: ${inspect(error, { depth: 4 })}\n\nevidence: ${deployment.directory}`);
-  process.exit(1);
+  process.exitCode = 1;
 }
-await deployment.close();
-process.exit(0);
+samples.plot(title);
+process.exit();
 
 async function live(): Promise<void> {
   const end = new AbortController();
@@ -119,17 +137,17 @@ async function live(): Promise<void> {
     measure(end.signal),
   ]);
   const minutes = Math.round(elapsedMs() / 60_000);
-  samples.plot(title);
+  const lostNodes = veteran.log.split('"note":"node-lost"').length - 1;
   await clients.verify(1);
   await Promise.all(servers.map((server) => server.kill()));
   for (const server of servers) start(server, 2);
   await deployment.untilReady();
   await clients.verify(2);
-  for (const { id, log } of servers) assert.equal(ALARMS.exec(log)?.[0], undefined, `${id} logged an alarm`);
+  checkLogs(servers);
   print(`${minutes} minutes; all acknowledged writes are there; the plots are in ${output}.svg`);
   print(`  incidents: ${[...counts].map((pair) => pair.join(' ')).join(', ')}`);
   print(`  clients: ${clients.summary}`);
-  print(`  veteran: ${checkGrowth(samples.all)}`);
+  print(`  veteran: ${checkGrowth(samples.all)}${options.pool ? `; lost its node ${lostNodes} times` : ''}`);
 }
 
 /** Causes the incidents in rounds, each of which has all kinds in a random order. */
@@ -141,6 +159,8 @@ async function operate(): Promise<void> {
     await INCIDENTS[name]?.();
     await deployment.heal();
     await deployment.untilReady();
+    await clients.progress();
+    checkLogs(servers);
     counts.set(name, rounds + 1);
   }
 }
@@ -163,7 +183,10 @@ function start(server: NodeProcess, version: number): void {
   server.start();
 }
 
-async function command(...words: readonly string[]): Promise<void> {
-  const { status, stderr } = await paxmesh([...words, '--url', pick(servers).url]);
-  assert.equal(status, 0, `paxmesh ${words.join(' ')}: ${stderr}`);
+function command(...words: readonly string[]): Promise<Ran> {
+  return paxmesh([...words, '--url', pick(servers).url]);
+}
+
+function checkLogs(processes: readonly NodeProcess[]): void {
+  for (const { id, log } of processes) assert.equal(ALARMS.exec(log)?.[0], undefined, `${id} logged an alarm`);
 }
