@@ -22,6 +22,8 @@ import type { Tunnel } from '../services/tunnels.js';
 import { sleep } from '../sleep.js';
 
 const PAGE_BYTES = 512 * 1024;
+/** A restore stores each page as one frame, and reading any of its records decodes the frame's whole table. */
+const PAGE_INSTANCES = 1000;
 
 const SERVICE = 'backup';
 /** Groups can be added, moved or removed while they're captured. */
@@ -231,7 +233,7 @@ async function* keptValues(
   let next = from;
   let hasBegun = false;
   while (next <= through) {
-    const entries = await log.read(next, through - next + 1, PAGE_BYTES).catch(lossOf);
+    const entries = await log.read(next, Math.min(through - next + 1, PAGE_INSTANCES), PAGE_BYTES).catch(lossOf);
     if (entries instanceof InstanceLost) {
       const { numbers, ids } = entries;
       const count = Math.min(numbers.end, through + 1) - next;
