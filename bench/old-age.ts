@@ -29,6 +29,8 @@ const WARNING = /"level":[456]0/;
 
 interface StreamPage {
   readonly items: readonly { readonly value: unknown; readonly time: string }[];
+  readonly next: number;
+  readonly revision: number;
 }
 
 interface StreamList {
@@ -112,8 +114,12 @@ async function readOldest(): Promise<string> {
 function readStreams(node: NodeProcess): Promise<string> {
   return timeEach(READS, async (at) => {
     const index = Math.floor((at * (streams - 1)) / (READS - 1));
-    const { items } = await call<StreamPage>(node, `/streams?name=${streamName(index)}`);
-    const values = items.map(({ value }) => value);
+    const values: unknown[] = [];
+    // A page ends early on a slow server.
+    for (let page: StreamPage | undefined; page === undefined || page.next <= page.revision; ) {
+      page = await call<StreamPage>(node, `/streams?name=${streamName(index)}&from=${page?.next ?? 1}`);
+      values.push(...page.items.map(({ value }) => value));
+    }
     assert.deepEqual(values, valuesOf(index, streams));
   });
 }
