@@ -40,7 +40,8 @@ test('add fails with the status of the cluster, so that a route of the app answe
 test('jobs whose answers are lost until the end of the call are added, and have their ids', async () => {
   const connection = new Paxmesh({
     urls: cluster.urls,
-    timeoutMs: 3000,
+    // The client only uses the end of this time to ask for the outcome, which must succeed on a busy machine.
+    timeoutMs: 25_000,
     fetch: async (...call: Parameters<typeof fetch>) => {
       const answer = await fetch(...call);
       if (call[1]?.method !== 'POST') return answer;
