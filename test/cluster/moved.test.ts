@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { freePort } from '../free-port.js';
 import { inWorld } from '../world/tests.js';
-import { membersAt } from './admin-requests.js';
+import { accepted, membersAt, untilRoles } from './admin-requests.js';
 import { Cluster } from './cluster.js';
 import { keeper } from './keeper.js';
 import { post } from './load.js';
-import { eventually, pause } from './node-process.js';
+import { eventually, NodeProcess, pause } from './node-process.js';
 
 const { after, test } = inWorld();
 const keep = keeper(after);
@@ -59,6 +59,36 @@ test('a new server with an empty store takes the place of a dead one with its na
   await b.kill();
   assert.equal((await post(a.url, '"after"', null)).type, 'acknowledged');
   assert.equal((await membersAt(a)).find(({ id }) => id === 'c')?.url, next.url);
+});
+
+test("a new server at a dead voter's address is refused with a reason, and can replace that voter in all groups", async () => {
+  const cluster = keep(await Cluster.start());
+  const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')];
+  const headers = { 'content-type': 'application/json' };
+  const send = async (path: string, body: unknown) => {
+    const answer = await fetch(`${a.url}/v1/groups${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
+    await answer.arrayBuffer();
+    return answer.ok;
+  };
+  const writeToAll = async () => {
+    for (const group of ['main', 'everywhere', 'placed'])
+      await eventually(`${group} commits`, () => send(`/${group}/proposals`, 1));
+  };
+  assert.ok(await send('', { name: 'everywhere' }));
+  assert.ok(await send('', { name: 'placed', members: 3 }));
+  await writeToAll();
+  await c.kill();
+  const settings = { PAXMESH_SEEDS: a.url, PAXMESH_STORE: `embedded:${cluster.directory}/d` };
+  const d = new NodeProcess('d', Number(new URL(c.url).port), cluster.directory, settings, ['--join']);
+  cluster.nodes.push(d);
+  d.start();
+  await eventually('a logs the reason', () => a.log.includes(`c already has the URL ${c.url}`));
+
+  await accepted(200, a, 'POST', '/members/c/replace', { id: 'd', url: d.url });
+  await untilRoles('a voter, b voter, d voter', a, b, d);
+  await d.untilReady();
+  await b.kill();
+  await writeToAll();
 });
 
 test('a new server never takes the name of a running one', async () => {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Member, type Membership, memberOf, quorumOf, type Role, votersOf } from '../../src/core/membership.js';
 import { changedMembership, type MembershipChange } from '../../src/core/membership-change.js';
+import { type Sight, unfinished } from '../../src/core/next-change.js';
 
 const IDS = ['a', 'b', 'c', 'd'];
 const KINDS: readonly Partial<Member>[] = [
@@ -124,6 +125,36 @@ test('a replacement learns first, gets its vote, and then the old voter is remov
   assert.deepEqual(voterIds(membership), ['a', 'b', 'c', 'd']);
   apply({ op: 'remove', ...basis(), id: 'c' });
   assert.deepEqual(membership.members.at(-1), { id: 'd', url: 'http://d', role: 'voter', store: 'D' });
+});
+
+test('the master can finish any replacement, even at the same address and with another change in between', () => {
+  const sight: Sight = {
+    store: 'S',
+    hasCaughtUp: true,
+    isStopping: false,
+    isDrained: false,
+    isGone: false,
+    isForgotten: false,
+  };
+  const apply = (before: Membership, change: MembershipChange): Membership => {
+    const after = changedMembership(before, change, VERSION);
+    return 'code' in after ? assert.fail(`${after.reason}: ${JSON.stringify({ before, change })}`) : after;
+  };
+  const finish = (membership: Membership): Membership => {
+    const [change] = unfinished(membership, () => sight);
+    return change === undefined ? membership : finish(apply(membership, change));
+  };
+  const add = { op: 'add', gid: 'g', expects: VERSION, id: 'heir', role: 'voter', replaces: 'a' } as const;
+  for (const before of [...clusters()].filter(({ members }) => members.length <= 3)) {
+    for (const url of ['http://heir', 'http://a']) {
+      const begun = apply(before, { ...add, url });
+      assert.equal(memberOf(finish(begun), 'a'), undefined);
+      for (const change of changes(begun)) {
+        const interrupted = changedMembership(begun, change, VERSION);
+        if (!('code' in interrupted)) finish(interrupted);
+      }
+    }
+  }
 });
 
 test('a new address changes neither the role of a member nor its candidacy', () => {
