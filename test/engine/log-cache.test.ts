@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import type { Entry } from '../../src/core/effects.js';
 import { LogCache } from '../../src/engine/group/log/log-cache.js';
 import { RECENT_ENTRIES_MAX } from '../../src/engine/limits.js';
@@ -55,6 +56,18 @@ test('large entries leave memory as soon as they are on disk and there are enoug
   const kept = liveMemory().arrayBuffers - before;
   assert.ok(kept < 2 * BYTES_MAX, `${kept} bytes are kept`);
   assert.equal((await recent.read(99, 1, 1)).length, 1);
+});
+
+test('the last entry of an idle group leaves memory once it is on disk, if it exceeds the limit', async () => {
+  const recent = await log();
+  recent.begin(0, 0, 0);
+  const before = liveMemory().arrayBuffers;
+  recent.push(entry(0, 10 * BYTES_MAX));
+  recent.durable(0);
+  await setImmediate();
+  const kept = liveMemory().arrayBuffers - before;
+  assert.ok(kept < BYTES_MAX, `${kept} bytes are kept`);
+  assert.equal(recent.lastChosen, 0);
 });
 
 test('small entries stay within the limit, even if their bytes are parts of larger buffers', async () => {
