@@ -102,7 +102,8 @@ async function receive(open: Source, write: (piece: Uint8Array) => Promise<void>
   })();
   return checkDownload(written).catch(async (error: Error) => {
     if (error instanceof NotServing) await throwIfRefused(open);
-    throw isBegun ? new CommandFailed(`the backup is incomplete: ${error.message}${note}`) : error;
+    const advice = error instanceof NotServing ? '; if the node is still running, check its log for the cause' : '';
+    throw isBegun ? new CommandFailed(`the backup is incomplete: ${error.message}${advice}${note}`) : error;
   });
 }
 
