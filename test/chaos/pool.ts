@@ -9,7 +9,7 @@ import { Random } from '../../src/core/random.js';
 import { SocketFollower } from '../cluster/followers.js';
 import { Load } from '../cluster/load.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
-import { readiness, storeOf, TestPool, useMachine } from '../cluster/pool.js';
+import { OLD_COPY_REPORT, readiness, storeOf, TestPool, useMachine } from '../cluster/pool.js';
 import { readLog, verify } from '../cluster/verify.js';
 import { CLIENTS, namespaceFault } from './machines.js';
 
@@ -187,9 +187,7 @@ const FAULTS: Readonly<Record<string, (run: Run) => Promise<void>>> = {
     await run.end([await run.holderOf(node)], 'stop');
     await pool.untilReady();
     await useCopy();
-    await eventually(`${node} stops voting`, async () =>
-      /lost writes.*readmit/.test(await readiness(run.pick(pool.nodes))),
-    );
+    await eventually(`${node} stops voting`, async () => OLD_COPY_REPORT.test(await readiness(run.pick(pool.nodes))));
     // A new process must not wait for a node that needs an operator.
     await run.start(1);
     await run.progress();
