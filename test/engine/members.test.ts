@@ -55,3 +55,22 @@ test('a running voter cannot be removed while the group needs it for its quorum'
   await assert.rejects(cluster.result(group.members.remove(running)), { code: 'would-lose-quorum' });
   assert.equal((await cluster.result(group.proposals.submit(count('still works')))).result, 1);
 });
+
+for (const url of ['http://e', 'http://d', 'http://c']) {
+  test(`a replacement that never came up can be replaced at ${url}, and the new node gets its vote`, async () => {
+    const cluster = await Cluster.start({ groups: ['main', 'shop'] });
+    const { members } = cluster.group('a');
+    cluster.kill('c');
+    await cluster.result(members.replace('c', { id: 'd', url: 'http://d' }));
+    await cluster.join('e');
+    await cluster.result(members.replace('d', { id: 'e', url }));
+    for (const group of ['main', 'shop']) {
+      const roles = () =>
+        cluster
+          .group('a', group)
+          .members.list()
+          .members.map(({ id, role }) => `${id} ${role}`);
+      await cluster.until(`e has replaced c in ${group}`, () => roles().join() === 'a voter,b voter,e voter');
+    }
+  });
+}
