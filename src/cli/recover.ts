@@ -57,7 +57,8 @@ prints what it would do.
 If groups are on some of the servers only, --from collects them from the stores of all survivors into an
 empty one. With --group, only that group continues alone, and the rest of the cluster keeps running.
 
-With --copy, it turns a copy of a node's store into a cluster of its own, while the original keeps running.`,
+With --copy, it turns a copy of a node's store into a cluster of its own, while the original keeps running.
+That happens immediately, without a preview, so make sure that --store names the copy.`,
   options: {
     ...STORE_OPTIONS,
     'url-advertised': { type: 'string', value: 'URL', help: 'the new http://host:port of the node, if it has moved' },

@@ -149,7 +149,7 @@ test('a node that lacks the state, or is not a member, cannot become a new clust
   const options = { self: 'z', storeId: identity, url: null, newGid: 'x', atMs: 0 };
   await assert.rejects(
     planRecovery(store, GROUP, options),
-    (error) => error instanceof NotRecoverable && /is not a member/.test(error.message),
+    (error) => error instanceof NotRecoverable && /z is not a member; .*: a, b, c$/.test(error.message),
   );
   assert.equal(await planRecovery(store, 'unknown', { ...options, self: 'b' }), null);
   await store.close();

@@ -106,8 +106,8 @@ export async function planRecovery(
   const member = from === undefined ? memberOf(before, self) : before.members.find(({ store }) => store === from);
   // A node that was about to get the group, or has lost it, has no vote to add.
   if (member === undefined && (from !== undefined || group !== MAIN)) return null;
-  if (member === undefined)
-    throw new NotRecoverable(`group ${nameOf(group)}: ${self} is not a member; use the name that this node had`);
+  const advice = `use the name and the store of one of these: ${before.members.map(({ id }) => id).join(', ')}`;
+  if (member === undefined) throw new NotRecoverable(`group ${nameOf(group)}: ${self} is not a member; ${advice}`);
   const isAlone = before.members.length === 1 && member.role === 'voter' && member.store === storeId;
   if (isAlone && lostVote === null && !options.isCopy) return null;
 
