@@ -31,6 +31,7 @@ test('jobs are added, listed with the reason when they have failed, retried and 
   assert.equal(await run('jobs', 'list', 'mail', '--state', 'failed'), failed);
   assert.equal(await run('jobs', 'retry', 'mail'), '1\n');
   assert.equal(await run('jobs', 'list'), 'mail 2 waiting, 0 delayed, 0 active, 0 failed\n');
+  await assert.rejects(run('jobs', 'delete', 'mail', 'm1', '--state', 'failed'), /either the id of a job, or --state/);
   await run('jobs', 'delete', 'mail', 'm2');
   assert.equal(await run('jobs', 'list', 'mail'), 'm1 waiting {"to":"ada"}\n');
 });
