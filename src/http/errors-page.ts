@@ -46,7 +46,7 @@ function sectionHtml(code: ErrorCode, meaning = '', advice = ''): string {
 <p>Status ${status}. The request ${effect}. ${repeated}</p><p>${htmlOf(meaning)}</p><p><strong>What to do:</strong> ${htmlOf(advice)}</p></section>`;
 }
 
-/** The texts are ours. They have no Markdown but code. */
+/** The text is trusted, and its only Markdown is inline code. */
 function htmlOf(text: string): string {
   const escaped = text.replaceAll('&', '&amp;').replaceAll('<', '&lt;');
   return escaped.replace(/`([^`]+)`/g, '<code>$1</code>');

@@ -1,7 +1,16 @@
 // One call of a client, from its first attempt to its answer. Only this file decides whether a call is sent again, and
 // what its outcome is.
 import { aborted, onAbort } from './abort.js';
-import { forApp, forOwnKey, isAboutNode, isForeign, isForGood, isOutage, newHistory, PaxmeshError } from './errors.js';
+import {
+  forApp,
+  forOwnKey,
+  isAboutNode,
+  isForeign,
+  isOutage,
+  isPermanent,
+  newHistory,
+  PaxmeshError,
+} from './errors.js';
 import type { IdempotencyKeys } from './idempotency-keys.js';
 import type { Nodes, Request } from './nodes.js';
 import { checkNumber } from './options.js';
@@ -50,7 +59,7 @@ export type Idempotency<Result> =
 export const SAFE_TO_REPEAT = { kind: 'not-needed' } as const;
 
 export interface NewCall<Sent, Result> extends Pick<Command, 'gid'> {
-  /** Its line, or its whole request. */
+  /** The line of a batch, or the whole HTTP request, that this call sends. */
   readonly sent: Sent;
   /** Approximate length of its line. */
   readonly characters?: number;
@@ -123,7 +132,7 @@ export class Call<Sent, Result extends object> {
     return this.#state === 'open';
   }
 
-  /** Its idempotency key. One of the client is only chosen for the first attempt. */
+  /** The idempotency key. A generated key is only assigned when the first attempt begins. */
   get key(): string | null {
     return this.#key;
   }
@@ -187,7 +196,7 @@ export class Call<Sent, Result extends object> {
   }
 
   #mayRepeat(reply: PaxmeshError): boolean {
-    if (this.#context.closing.aborted || isForGood(reply) || clock.now() + PAUSE_MS > this.endsAt) return false;
+    if (this.#context.closing.aborted || isPermanent(reply) || clock.now() + PAUSE_MS > this.endsAt) return false;
     return this.#given.idempotency.kind !== 'none' || this.#uncertain === 0;
   }
 
@@ -236,7 +245,7 @@ export class Call<Sent, Result extends object> {
     const settled = await settle(key, this.#context.timeoutMs);
     this.#releaseKey();
     if (typeof settled === 'string' || settled instanceof PaxmeshError) return;
-    // The caller already has its answer. If this fails, what the command has acquired ends by its time.
+    // The caller already has its answer. If this fails, what the command acquired expires with its TTL.
     await undo?.(settled).catch(() => undefined);
   }
 

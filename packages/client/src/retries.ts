@@ -1,10 +1,10 @@
 // The rule for all loops: which errors they wait for, for how long, and when they say so. docs/client.md describes it.
 import {
   type ErrorCode,
-  isForGood,
   isOutage,
   isPassing,
   isPaxmeshError,
+  isPermanent,
   type PaxmeshError,
   reasonFor,
 } from './errors.js';
@@ -83,7 +83,7 @@ export class Retries {
 /** Returns true for an answer of a node that only a person can change. */
 export function isRefusal(error: unknown): boolean {
   if (!isPaxmeshError(error) || isPaxmeshError(error, 'aborted', 'lock-lost')) return false;
-  return !isPassing(error) || isForGood(error);
+  return !isPassing(error) || isPermanent(error);
 }
 
 /** `what` names the loop in its line. Null: the app reports errors itself. */

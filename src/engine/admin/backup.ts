@@ -130,7 +130,7 @@ async function captureCluster(
   return [main, ...(await Promise.all([...here, ...there])), ...lost.flat()];
 }
 
-/** Returns a function that turns a refusal into the note that these groups are missing. */
+/** Returns a function that turns a refusal into a report that these groups are missing. */
 function without(names: readonly string[]): (error: unknown) => Captured {
   return (error) => {
     if (!(error instanceof PaxmeshError)) throw error;

@@ -1,17 +1,17 @@
-// Names of things, which a request has in its path or in its query.
+// A request names its resource, such as a key or a stream, in its path or in its query.
 import { type ParsedUrlQueryInput, stringify } from 'node:querystring';
 import type { FastifyRequest } from 'fastify';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** The path parameter that names a thing of the group, such as `key`. */
+    /** The path parameter that names a resource of the group, such as `key`. */
     nameParameter?: string;
   }
 }
 
 type Texts = Readonly<Record<string, string | undefined>>;
 
-/** Returns the name of the thing that the request is about. Routes without a name in their path have it in the query. */
+/** Returns the name of the request's resource. Routes without a name in their path have it in the query. */
 export function nameIn({ params, query, routeOptions }: FastifyRequest): string | undefined {
   const { nameParameter } = routeOptions.config;
   if (nameParameter !== undefined) return (params as Texts)[nameParameter];

@@ -28,7 +28,7 @@ export class WorkLimit {
     this.#until = clock() + ms;
   }
 
-  /** For lists of independent parts, which can end here. */
+  /** True once half of the time is used, so that a batch of independent commands can stop early. */
   get isHalfOver(): boolean {
     return this.#clock() > this.#until - this.#ms / 2;
   }

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { mkdir, open, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
-/** Takes the number of an open file, because the file handles of Yarn have no `sync`. */
+/** Takes a file descriptor, because Yarn's patched `FileHandle` has no `sync`. */
 export function sync(fd: number): Promise<void> {
   return new Promise((resolve, reject) => {
     fs.fsync(fd, (error) => (error === null ? resolve() : reject(error)));

@@ -16,5 +16,5 @@ export interface NewJob {
   readonly waitsForChildren: boolean;
 }
 
-/** Members of most jobs, which are neither in a flow nor from a scheduler. */
+/** Defaults for a job that belongs to neither a flow nor a scheduler. */
 export const ALONE = { parentKey: null, parent: null, repeatJobKey: null, waitsForChildren: false } as const;
