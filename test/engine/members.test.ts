@@ -56,21 +56,30 @@ test('a running voter cannot be removed while the group needs it for its quorum'
   assert.equal((await cluster.result(group.proposals.submit(count('still works')))).result, 1);
 });
 
-for (const url of ['http://e', 'http://d', 'http://c']) {
-  test(`a replacement that never came up can be replaced at ${url}, and the new node gets its vote`, async () => {
-    const cluster = await Cluster.start({ groups: ['main', 'shop'] });
-    const { members } = cluster.group('a');
-    cluster.kill('c');
-    await cluster.result(members.replace('c', { id: 'd', url: 'http://d' }));
-    await cluster.join('e');
-    await cluster.result(members.replace('d', { id: 'e', url }));
-    for (const group of ['main', 'shop']) {
-      const roles = () =>
-        cluster
-          .group('a', group)
-          .members.list()
-          .members.map(({ id, role }) => `${id} ${role}`);
-      await cluster.until(`e has replaced c in ${group}`, () => roles().join() === 'a voter,b voter,e voter');
-    }
-  });
+for (const old of ['c', 'd']) {
+  for (const url of ['http://e', 'http://d', 'http://c']) {
+    test(`if d never came up to replace c, replacing ${old} with e at ${url} leaves a, b and e`, async () => {
+      const cluster = await Cluster.start({ groups: ['main', 'shop'] });
+      const { members } = cluster.group('a');
+      cluster.kill('c');
+      await cluster.result(members.replace('c', { id: 'd', url: 'http://d' }));
+      await cluster.join('e');
+      await cluster.result(members.replace(old, { id: 'e', url }));
+      for (const group of ['main', 'shop']) {
+        const { members } = cluster.group('a', group);
+        const roles = () => members.list().members.map(({ id, role }) => `${id} ${role}`);
+        await cluster.until(`e has replaced c in ${group}`, () => roles().join() === 'a voter,b voter,e voter');
+      }
+    });
+  }
 }
+
+test('a second replacement is refused like the first if the quorum needs the old voter', async () => {
+  const cluster = await Cluster.start();
+  const { members } = cluster.group('a');
+  await cluster.result(members.replace('c', { id: 'd', url: 'http://d' }));
+  cluster.kill('b');
+  await assert.rejects(cluster.result(members.replace('d', { id: 'e', url: 'http://c' })), {
+    code: 'would-lose-quorum',
+  });
+});
