@@ -73,12 +73,15 @@ function changed(change: Change, { gid, version, members, voters = 3 }: Membersh
 
 function added(change: Change, members: readonly Member[]): readonly Member[] | null {
   const url = change['url'] as string;
-  const old = members.find(({ id }) => id === change['replaces']);
-  if (change['replaces'] !== null && old === undefined) return null;
-  if (members.some((each) => each.id === change.id || (each.url === url && each !== old))) return null;
-  const joining = newMember(change.id, url, change['role'] as Member['role']);
-  if (old === undefined) return [...members, joining];
-  if (old.role === 'voter') return [...members, { ...joining, replaces: old.id }];
+  const named = members.find(({ id }) => id === change['replaces']);
+  if (change['replaces'] !== null && named === undefined) return null;
+  // A replacement that doesn't vote yet is superseded, whether the change names it or its voter.
+  const old = members.find(({ candidate, replaces }) => named && candidate && replaces === named.id) ?? named;
+  const replaces = old?.role === 'voter' ? old.id : old?.replaces;
+  const others = members.filter(({ id }) => id !== old?.id && id !== replaces);
+  if (members.some(({ id }) => id === change.id) || others.some((each) => each.url === url)) return null;
+  const joining = { ...newMember(change.id, url, change['role'] as Member['role']), ...(replaces && { replaces }) };
+  if (old === undefined || old.role === 'voter') return [...members, joining];
   if (old.url === url) return [...without(members, old.id), joining];
   return [...members.map((each) => (each === old ? leaving(old) : each)), joining];
 }
