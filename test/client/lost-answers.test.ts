@@ -2,7 +2,8 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { setTimeout } from 'node:timers/promises';
-import { Paxmesh } from '../../packages/client/src/index.js';
+import { Paxmesh, type PaxmeshError } from '../../packages/client/src/index.js';
+import { defineMachine, reject } from '../../src/index.js';
 import { keeper } from '../cluster/keeper.js';
 import { host } from '../embed/hosts.js';
 import { inWorld } from '../world/tests.js';
@@ -52,6 +53,29 @@ test('a write is applied once when a gateway replaces its answer, and unknown wh
   proxy.next(...Array.from({ length: 100 }, () => 'replace-answer' as const));
   await assert.rejects(behind.kv.put('order', 'paid'), { code: 'internal', outcome: 'unknown', status: 504 });
   assert.equal(await other.kv.get('order'), 'paid');
+});
+
+test('a rejection has its details even if the client had to ask for its outcome', async () => {
+  const closed = defineMachine({ name: 'closed', initial: () => ({}), apply: () => reject('closed', { opensAt: 9 }) });
+  const app = await host({ machines: [closed] }, { forceCloseConnections: true });
+  const url = await app.listen({ port: 0, host: '127.0.0.1' });
+  await app.paxmesh.stream('orders').append('first');
+  const losingAnswers: typeof fetch = async (input, init) => {
+    const response = await fetch(input, init);
+    return init?.method === 'POST' ? new Response('bad gateway', { status: 502 }) : response;
+  };
+  const paxmesh = new Paxmesh({ urls: url, fetch: losingAnswers });
+  await paxmesh.kv.get('any');
+  const failure = (call: Promise<unknown>) =>
+    call.then(
+      () => assert.fail('accepted'),
+      (error: PaxmeshError) => error,
+    );
+
+  const conflict = await failure(paxmesh.stream('orders').append('second', { ifRevision: 0 }));
+  assert.deepEqual([conflict.code, conflict.outcome, conflict.details['revision']], ['precondition-failed', 'none', 1]);
+  const rejection = await failure(paxmesh.machine('closed').propose('open'));
+  assert.deepEqual([rejection.code, rejection.outcome, rejection.details['opensAt']], ['command-rejected', 'none', 9]);
 });
 
 test('keys of writes that were answered are released with the next write', async () => {
