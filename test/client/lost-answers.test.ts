@@ -78,6 +78,21 @@ test('a rejection has its details even if the client had to ask for its outcome'
   assert.deepEqual([rejection.code, rejection.outcome, rejection.details['opensAt']], ['command-rejected', 'none', 9]);
 });
 
+test('a write whose result is missing is only committed if the node is sure of that', async () => {
+  const { url } = await world();
+  const missing = { state: 'applied', instanceId: 4, index: 0, result: null, code: 'result-not-kept' };
+  for (const outcome of ['unknown', undefined]) {
+    const settling: typeof fetch = async (input, init) => {
+      if (init?.method === 'POST') return new Response('bad gateway', { status: 502 });
+      const response = await fetch(input, init);
+      if (init?.method !== 'DELETE') return response;
+      return Response.json({ ...missing, outcome }, { headers: response.headers });
+    };
+    const proposed = new Paxmesh({ urls: url, fetch: settling }).propose(1);
+    await assert.rejects(proposed, { code: 'result-not-kept', outcome: outcome ?? 'committed' });
+  }
+});
+
 test('keys of writes that were answered are released with the next write', async () => {
   const { proxy, paxmesh, url } = await world();
   await paxmesh.propose(1);

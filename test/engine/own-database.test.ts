@@ -109,6 +109,8 @@ test('after a crash, only commands that the database lacks are applied, and a lo
   await assert.rejects(repeat('b', 'no'), { code: 'command-rejected', message: 'as asked' });
   for (const text of ['one', 'no']) {
     await assert.rejects(repeat('c', text), { code: 'result-not-kept', outcome: 'unknown' });
+    const settled = await cluster.result(cluster.group('c').proposals.cancel(text));
+    assert.deepEqual([settled.code, settled.outcome], ['result-not-kept', 'unknown']);
   }
   await cluster.run(100_000);
   for (const id of cluster.ids) assert.equal(cluster.group(id).status().halted, null);
