@@ -16,6 +16,7 @@ import type { MembersView } from '../../views.js';
 
 /** A replica that restarts below the applied instance needs the membership of that time. */
 const MEMBERSHIPS_KEPT = 64;
+const MEMBERS_UNKNOWN = 'this node is catching up and does not know the members yet';
 
 /** What this process knows about a node. */
 interface KnownNode {
@@ -50,8 +51,10 @@ export class PeerTracker {
   lostLog: string | null = null;
   /** See StartingPoint. */
   formerOpen: InstanceId = 0;
-  /** The group id recorded in the store. */
-  storedGid: string | null = null;
+  /** The membership that was recorded in the store when the group was loaded. */
+  stored: Membership | null = null;
+  /** The last replica that was loaded. It follows the log even if a machine has halted. */
+  replica: { readonly membership: Membership } | null = null;
   /** The protocol recorded in the store. */
   storedProtocol = 1;
   /** The last instance in the store when this node left the group and deleted it, or -1 if the store has the group. */
@@ -73,12 +76,15 @@ export class PeerTracker {
     return this.#current;
   }
 
-  /**
-   * The group's id, or null before the group is created. After a restart it is known before instance 0 is applied
-   * again.
-   */
+  /** Advice to operators must use this, because `current` is outdated during a replay or a halt, and after damage to the log. */
+  get newest(): Membership {
+    const ofLog = this.replica?.membership ?? this.#current;
+    return this.stored !== null && this.stored.version > ofLog.version ? this.stored : ofLog;
+  }
+
+  /** The group's id, or null before the group is created. After a restart, it's known before instance 0 is replayed. */
   get gid(): string | null {
-    return this.#current.gid ?? this.storedGid;
+    return this.#current.gid ?? this.stored?.gid ?? null;
   }
 
   get isMember(): boolean {
@@ -239,18 +245,19 @@ export class PeerTracker {
 
   /**
    * Says which voters are missing from the quorum, and what to do about it. Without a quorum none can be readmitted. `isBehind`: this
-   * node lacks instances, so `membership` may be an old one that lists former stores.
+   * node lacks instances, so even its newest membership might list former stores.
    */
-  explainNoQuorum(membership: Membership = this.#current, isBehind = false): string {
-    if (this.isAlone && this.needsReadmission !== null) return this.needsReadmission;
+  explainNoQuorum(isBehind = false): string {
+    const membership = this.newest;
+    if (this.isAloneIn(membership) && this.needsReadmission !== null) return this.needsReadmission;
     const voters = votersOf(membership);
     const down = voters.filter(({ id }) => !this.isLive(id));
     const barred = voters.filter(({ id }) => this.isLive(id) && !this.#mayVote(membership, id));
     const live = voters.length - down.length;
     const missing = quorumOf(membership) - (live - barred.length);
     const lost = `${listOf(barred)} might have lost votes with an earlier store`;
+    if (missing <= 0 || (isBehind && missing > down.length)) return MEMBERS_UNKNOWN;
     if (missing > down.length) {
-      if (isBehind) return 'this node is catching up and does not know the members yet';
       return `${lost}, and too few others can vote to readmit ${barred.length === 1 ? 'it' : 'them'}; bring back an earlier store, or run paxmesh recover`;
     }
     const reachable = `only ${live} of ${voters.length} members ${are(live)} reachable`;
@@ -290,20 +297,19 @@ export class PeerTracker {
 
   /** Why this node's votes do not count until it is readmitted, or null. */
   get needsReadmission(): string | null {
-    const listed = memberOf(this.#current, this.self)?.store ?? null;
     const readmit = `run paxmesh members readmit ${this.self}`;
-    if (listed !== null && listed !== this.storeId) {
+    if (this.#hasOtherStore(this.self, this.newest)) {
       return `the membership lists another store for this node, so votes might be missing; correct PAXMESH_STORE if it is wrong; if not, the others readmit this node after half a minute, or ${readmit}`;
     }
     if (this.lostVote === null) return null;
-    if (this.isAlone) return `${this.lostVote}; stop this node, then run paxmesh recover`;
+    if (this.isAloneIn(this.newest)) return `${this.lostVote}; stop this node, then run paxmesh recover`;
     // If all nodes have lost votes, the last copies of the log are in their stores.
     return `${this.lostVote}; if a majority can still vote, wipe the store, then ${readmit}; if not, keep all stores and run paxmesh recover`;
   }
 
-  /** This node is the only voter, so no other node knows what it has lost. */
-  get isAlone(): boolean {
-    return votersOf(this.#current).every(({ id }) => id === this.self);
+  /** Whether this node is the only voter, in which case no other node knows what it has lost. */
+  isAloneIn(membership: Membership): boolean {
+    return votersOf(membership).every(({ id }) => id === this.self);
   }
 
   /** `lastChosen`: that of this node. */
@@ -335,11 +341,11 @@ export class PeerTracker {
   }
 
   #mustBeReadmitted(id: NodeId): boolean {
-    return id === this.self ? this.needsReadmission !== null : this.#hasOtherStore(id);
+    return id === this.self ? this.needsReadmission !== null : this.#hasOtherStore(id, this.newest);
   }
 
-  #hasOtherStore(id: NodeId): boolean {
-    const listed = memberOf(this.#current, id)?.store ?? null;
+  #hasOtherStore(id: NodeId, membership = this.#current): boolean {
+    const listed = memberOf(membership, id)?.store ?? null;
     return listed !== null && (this.storeOf(id) ?? listed) !== listed;
   }
 
