@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { Load } from './load.js';
+import { Load } from './load.js';
 import { eventually, type NodeProcess, pause } from './node-process.js';
 import { loadOn, poolOf, storeOf, untilUnready, urlsOf, useMachine } from './pool.js';
 import { verify } from './verify.js';
@@ -57,6 +57,30 @@ test('a process that stops keeps its node while another one takes long to read i
   await load.progress(10);
   await load.finish();
   assert.deepEqual(failuresOf(load), []);
+});
+
+test('a process that stops answers its waiting writes, even if the only node takes long to start elsewhere', async (t) => {
+  const pool = await poolOf(t, 1);
+  const settings = { ...(await pool.withMachine()), PAXMESH_TIMEOUT_MS: '60000' };
+  const [old = assert.fail()] = await pool.start(1, settings);
+  await useMachine(old);
+  assert.ok((await fetch(`${old.url}/v1/groups/main/checkpoints`, { method: 'POST' })).ok);
+  const WAITS_FOR = join(pool.directory, 'read');
+  const [slow = assert.fail()] = await pool.start(1, { ...settings, WAITS_FOR });
+  // The new process passes these writes on to the old one, where the last of them wait for the node.
+  const load = new Load({ urls: [slow.url], timeoutMs: 60_000 });
+  t.after(() => load.stop());
+  await load.progress(10);
+  const stopped = old.stop();
+  await eventually('the slow process has the node', () => slow.log.includes('node-claimed'));
+  // Longer than a shutdown may take with the default deadline.
+  await pause(11_000);
+  writeFileSync(WAITS_FOR, '');
+  await stopped;
+  await load.finish();
+  assert.doesNotMatch(old.log, /shutdown-cut-short/);
+  assert.deepEqual(failuresOf(load), []);
+  await verify(pool, [load]);
 });
 
 test('a halted node goes to a process that is waiting', async (t) => {
