@@ -45,9 +45,12 @@ describe('requests about members and master', () => {
       assert.equal(answer.statusCode, status, answer.body);
       const view = await ask('GET', '/members');
       const { version, voters, members } = view.json() as MembersView;
-      assert.deepEqual(answer.json(), view.json());
+      // The log can grow between the two requests, for example when the master renews its lease.
+      const withoutProgress = (text: string) => JSON.parse(text, (key, value) => (key === 'lastChosen' ? 0 : value));
+      assert.deepEqual(withoutProgress(answer.body), withoutProgress(view.body));
       assert.deepEqual([answer.headers['etag'], view.headers['etag']], [`"${version}"`, `"${version}"`]);
-      assert.equal(answer.headers['paxmesh-instance'], view.headers['paxmesh-instance']);
+      const instance = Number(answer.headers['paxmesh-instance']);
+      assert.ok(version <= instance && instance <= Number(view.headers['paxmesh-instance']));
       return [voters, ...members.slice(1).map(({ id, url, role }) => `${id} ${url} ${role}`)];
     };
     const observer = { ...D, role: 'observer' };
