@@ -221,8 +221,8 @@ async function capture(name: string, uses: BackupUses): Promise<Captured & Pick<
 }
 
 /**
- * Returns the instances `from` to `through`, with their holes. Begins later when the oldest ones are trimmed by the retention before they
- * are read. Throws instance-trimmed when any others are gone.
+ * Returns the instances `from` to `through`, with their holes. Throws instance-trimmed if any of them is trimmed before it's read.
+ * Even the oldest ones can't be left out, because the streams and consumers in the captured state may still need them.
  */
 async function* keptValues(
   group: string,
@@ -231,27 +231,19 @@ async function* keptValues(
   through: InstanceId,
 ): AsyncGenerator<ArchivedValues> {
   let next = from;
-  let hasBegun = false;
   while (next <= through) {
     const entries = await log.read(next, Math.min(through - next + 1, PAGE_INSTANCES), PAGE_BYTES).catch(lossOf);
     if (entries instanceof InstanceLost) {
       const { numbers, ids } = entries;
       const count = Math.min(numbers.end, through + 1) - next;
       yield { group, from: next, values: [], hole: { count, first: ids.first, next: ids.end } };
-      hasBegun = true;
       next += count;
       continue;
     }
     if (entries.length === 0) {
-      const { firstKept } = log;
-      if (hasBegun) {
-        const detail = `instances below ${firstKept} were trimmed while the backup was running; start it again`;
-        throw new PaxmeshError('instance-trimmed', detail);
-      }
-      next = firstKept;
-      continue;
+      const detail = `instances below ${log.firstKept} were trimmed while the backup was running; start it again`;
+      throw new PaxmeshError('instance-trimmed', detail);
     }
-    hasBegun = true;
     const values = entries.map(({ value }) => value);
     budget.spend(values.reduce((sum, { bytes }) => sum + bytes.length, 0) / BYTES_PER_MICRO);
     if (budget.isOver) await budget.next();
