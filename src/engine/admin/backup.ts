@@ -1,6 +1,6 @@
 // Backs up all groups while they keep working. Other nodes send those that this one doesn't host. Restoring needs no running
 // node: see offline/restore-backup.ts.
-import { pipeline } from 'node:stream';
+import { finished, pipeline } from 'node:stream';
 import type { InstanceId, NodeId } from '../../core/ids.js';
 import {
   type ArchivedGroup,
@@ -69,25 +69,20 @@ export async function backUp(
   { isPartial = false, signal }: BackupOptions = {},
 ): Promise<AsyncIterable<Uint8Array>> {
   for (let attempt = 1; ; attempt++) {
-    const tunnels: Tunnel[] = [];
-    const end = (): void => {
-      for (const tunnel of tunnels) tunnel.destroy();
-    };
-    signal?.addEventListener('abort', end, { once: true });
-    const open = (node: NodeId, names: readonly string[]): Tunnel => {
-      signal?.throwIfAborted();
-      const tunnel = uses.calls.open(node, SERVICE, names);
-      tunnels.push(tunnel);
-      return tunnel;
-    };
-    const captured = await captureCluster(uses, open).catch((error: unknown) => {
+    signal?.throwIfAborted();
+    let end = (): void => undefined;
+    const ended = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    signal?.addEventListener('abort', () => end(), { once: true });
+    const captured = await captureCluster(uses, ended).catch((error: unknown) => {
       end();
       throw error;
     });
     const missing = captured.flatMap((each) => each.missing ?? []);
     const mayPass = attempt < ATTEMPTS_MAX && missing.some(({ code }) => PASSING.includes(code));
     const [first] = missing;
-    if (first === undefined || (isPartial && !mayPass && first.group !== MAIN)) return archiveOf(captured, uses);
+    if (first === undefined || (isPartial && !mayPass && first.group !== MAIN)) return archiveOf(captured, uses, end);
     end();
     for (const { group } of missing) uses.hosts.forget(group);
     if (!mayPass) throw refusalOf(first, missing.slice(1));
@@ -103,11 +98,9 @@ function refusalOf({ group, code, reason }: MissingGroup, others: readonly Missi
   return new PaxmeshError(isErrorCode(code) ? code : 'internal', detail);
 }
 
-async function captureCluster(
-  uses: BackupUses,
-  open: (node: NodeId, names: readonly string[]) => Tunnel,
-): Promise<readonly Captured[]> {
-  const main = await capture(MAIN, uses).catch(without([MAIN]));
+/** The logs are held, and the tunnels stay open, until `ended` resolves. */
+async function captureCluster(uses: BackupUses, ended: Promise<void>): Promise<readonly Captured[]> {
+  const main = await capture(MAIN, uses, ended).catch(without([MAIN]));
   if (!('added' in main)) return [main];
   const byHost = new Map<NodeId, string[]>();
   const locate = async (name: string): Promise<Captured[]> => {
@@ -120,9 +113,10 @@ async function captureCluster(
   const lost = await Promise.all(elsewhere.map((name) => locate(name).catch(without([name]))));
   const here = names
     .filter((name) => !elsewhere.includes(name))
-    .map((name) => capture(name, uses).catch(without([name])));
+    .map((name) => capture(name, uses, ended).catch(without([name])));
   const fetch = async (node: NodeId, groups: readonly string[]): Promise<Captured> => {
-    const tunnel = open(node, groups);
+    const tunnel = uses.calls.open(node, SERVICE, groups);
+    void ended.then(() => tunnel.destroy());
     await resultIn(tunnel, node, false);
     return received(tunnel);
   };
@@ -141,9 +135,10 @@ function without(names: readonly string[]): (error: unknown) => Captured {
 /** Sends groups to the nodes that make a backup. Each gets an archive of its own, which lists the groups that it lacks. */
 export function serveBackups(uses: BackupUses): void {
   uses.calls.listen<readonly string[]>(SERVICE, async (names, tunnel) => {
+    const ended = new Promise<void>((resolve) => finished(tunnel, () => resolve()));
     let captured: readonly Captured[] = [];
     const captureAll = async () => {
-      captured = await Promise.all(names.map((name) => capture(name, uses).catch(without([name]))));
+      captured = await Promise.all(names.map((name) => capture(name, uses, ended).catch(without([name]))));
     };
     // After an error, the other node misses the end mark.
     if (await answer(tunnel, captureAll)) pipeline(archiveOf(captured, uses), tunnel, () => undefined);
@@ -167,9 +162,10 @@ async function received(tunnel: Tunnel): Promise<Captured> {
   return { groups: states, log: values(), missing: header.missing };
 }
 
-function archiveOf(
+async function* archiveOf(
   captured: readonly Captured[],
   { node, version, protocol, clock }: BackupUses,
+  end?: () => void,
 ): AsyncIterable<Uint8Array> {
   const groups = captured.flatMap((each) => each.groups);
   const missing = captured.flatMap((each) => each.missing ?? []);
@@ -185,14 +181,22 @@ function archiveOf(
     for (const { log = [] } of captured) yield* log;
   }
   const states = groups.map(({ state }) => state);
-  return writeArchive(header, states, logs());
+  try {
+    yield* writeArchive(header, states, logs());
+  } finally {
+    end?.();
+  }
 }
 
 /** `added`: the groups that this state lists. */
-async function capture(name: string, uses: BackupUses): Promise<Captured & Pick<GroupList, 'added'>> {
+async function capture(
+  name: string,
+  uses: BackupUses,
+  ended: Promise<void>,
+): Promise<Captured & Pick<GroupList, 'added'>> {
   const group = uses.group(name);
   if (group === undefined) throw new PaxmeshError('catching-up', `the group ${name} is moving; start the backup again`);
-  const { machines, replicated, applier, values } = group;
+  const { machines, replicated, applier, values, checkpoints } = group;
   const { budget } = uses;
   // A node that lags must not return an old state.
   await machines.barrier();
@@ -211,6 +215,7 @@ async function capture(name: string, uses: BackupUses): Promise<Captured & Pick<
   const { gid } = membership.membership;
   const chain = formatChecksum(applier.checksum);
   const described = { group: name, gid, instanceId: applied, chain, machines: commandNames, stateBytes };
+  checkpoints.holdLog(values.firstToSave, ended);
   const log = keptValues(name, { log: values, budget }, values.firstToSave, applied);
   try {
     const state = budget.divide(replicated.snapshots.capture());
@@ -241,7 +246,7 @@ async function* keptValues(
       continue;
     }
     if (entries.length === 0) {
-      const detail = `instances below ${log.firstKept} were trimmed while the backup was running; start it again`;
+      const detail = `values of the group ${group} were trimmed during the backup, because this node is short of space or lacks a part of the log; start it again`;
       throw new PaxmeshError('instance-trimmed', detail);
     }
     const values = entries.map(({ value }) => value);
