@@ -1,6 +1,6 @@
 // Backs up all groups while they keep working. Other nodes send those that this one doesn't host. Restoring needs no running
 // node: see offline/restore-backup.ts.
-import { finished, pipeline } from 'node:stream';
+import { finished, pipeline } from 'node:stream/promises';
 import type { InstanceId, NodeId } from '../../core/ids.js';
 import {
   type ArchivedGroup,
@@ -16,7 +16,7 @@ import type { GroupHosts } from '../fleet/group-hosts.js';
 import type { Group } from '../group/group.js';
 import { formatChecksum } from '../group/log/checksum.js';
 import { BYTES_PER_MICRO, type WorkBudget } from '../loop/work-budget.js';
-import type { Clock } from '../ports.js';
+import type { Clock, Trace } from '../ports.js';
 import { answer, type Calls, resultIn } from '../services/calls.js';
 import type { Tunnel } from '../services/tunnels.js';
 import { sleep } from '../sleep.js';
@@ -39,6 +39,7 @@ export interface BackupUses {
   /** Returns the protocol that the cluster has switched to. */
   readonly protocol: () => number;
   readonly clock: Clock;
+  readonly trace: Trace;
   readonly budget: WorkBudget;
   readonly calls: Calls;
   readonly hosts: GroupHosts;
@@ -69,11 +70,11 @@ export async function backUp(
   { isPartial = false, signal }: BackupOptions = {},
 ): Promise<AsyncIterable<Uint8Array>> {
   for (let attempt = 1; ; attempt++) {
-    signal?.throwIfAborted();
     let end = (): void => undefined;
     const ended = new Promise<void>((resolve) => {
       end = resolve;
     });
+    if (signal?.aborted) end();
     signal?.addEventListener('abort', () => end(), { once: true });
     const captured = await captureCluster(uses, ended).catch((error: unknown) => {
       end();
@@ -135,13 +136,19 @@ function without(names: readonly string[]): (error: unknown) => Captured {
 /** Sends groups to the nodes that make a backup. Each gets an archive of its own, which lists the groups that it lacks. */
 export function serveBackups(uses: BackupUses): void {
   uses.calls.listen<readonly string[]>(SERVICE, async (names, tunnel) => {
-    const ended = new Promise<void>((resolve) => finished(tunnel, () => resolve()));
+    // A tunnel only reports that the other node has left if it's being read.
+    tunnel.once('end', () => tunnel.destroy()).resume();
+    const ended = finished(tunnel).catch(() => undefined);
     let captured: readonly Captured[] = [];
     const captureAll = async () => {
       captured = await Promise.all(names.map((name) => capture(name, uses, ended).catch(without([name]))));
     };
-    // After an error, the other node misses the end mark.
-    if (await answer(tunnel, captureAll)) pipeline(archiveOf(captured, uses), tunnel, () => undefined);
+    // The other node only sees that the end mark is missing, so the cause is logged here.
+    const failed = (error: NodeJS.ErrnoException): void => {
+      if (error.code === 'ERR_STREAM_PREMATURE_CLOSE') return;
+      uses.trace({ name: 'backup-failed', level: 'warn', fields: { reason: String(error) } });
+    };
+    if (await answer(tunnel, captureAll)) await pipeline(archiveOf(captured, uses), tunnel).catch(failed);
     else tunnel.end();
   });
 }

@@ -10,7 +10,7 @@ const VALUES = 20;
 const VALUE_BYTES = 200_000;
 /** Long enough for a server to notice that its disk is nearly full, and to trim. */
 const TRIM_MS = 5000;
-/** Longer than a server keeps a silent connection. */
+/** Longer than the timeout of a simulated connection. */
 const STALLED_MS = 100_000;
 const PATH = '/groups/acme';
 

@@ -22,6 +22,7 @@ export class PeerLogs {
   #patienceMs: Millis = PATIENCE_MS_MIN;
   /** The peer that most recently sent entries. */
   #source: NodeId | null = null;
+  #isClosed = false;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -60,7 +61,7 @@ export class PeerLogs {
     const { clock, loop, pings, tracker } = this.#group;
     const hasTurn = () => this.#requests.size < REQUESTS_MAX;
     if (!hasTurn()) await poll(clock, hasTurn, clock.now() + this.#patienceMs);
-    if (!hasTurn() || !tracker.isLive(peer)) return null;
+    if (this.#isClosed || !hasTurn() || !tracker.isLive(peer)) return null;
     const id = this.#number++;
     const askedAt = clock.now();
     const reply = await new Promise<LogReply | null>((end) => {
@@ -95,7 +96,12 @@ export class PeerLogs {
     for (const request of this.#requests.values()) if (request.peer === peer) request.end(null);
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   close(): void {
+    this.#isClosed = true;
     for (const { end } of this.#requests.values()) end(null);
   }
 }
