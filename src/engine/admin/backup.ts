@@ -223,7 +223,7 @@ async function capture(
   const chain = formatChecksum(applier.checksum);
   const described = { group: name, gid, instanceId: applied, chain, machines: commandNames, stateBytes };
   checkpoints.holdLog(values.firstToSave, ended);
-  const log = keptValues(name, { log: values, budget }, values.firstToSave, applied);
+  const log = keptValues(name, group, budget, values.firstToSave, applied);
   try {
     const state = budget.divide(replicated.snapshots.capture());
     return { groups: [{ described, state }], log, added: replicated.groups.list.added };
@@ -238,21 +238,24 @@ async function capture(
  */
 async function* keptValues(
   group: string,
-  { log, budget }: { readonly log: Group['values']; readonly budget: WorkBudget },
+  { values: log, machines }: Group,
+  budget: WorkBudget,
   from: InstanceId,
   through: InstanceId,
 ): AsyncGenerator<ArchivedValues> {
   let next = from;
   while (next <= through) {
     const entries = await log.read(next, Math.min(through - next + 1, PAGE_INSTANCES), PAGE_BYTES).catch(lossOf);
-    if (entries instanceof InstanceLost) {
+    // The other members don't hold their logs, so an instance that has expired since the capture may only seem to be lost.
+    if (entries instanceof InstanceLost) await machines.barrier();
+    if (entries instanceof InstanceLost && next >= log.firstToSave) {
       const { numbers, ids } = entries;
       const count = Math.min(numbers.end, through + 1) - next;
       yield { group, from: next, values: [], hole: { count, first: ids.first, next: ids.end } };
       next += count;
       continue;
     }
-    if (entries.length === 0) {
+    if (entries instanceof InstanceLost || entries.length === 0) {
       const detail = `values of the group ${group} were trimmed during the backup, because this node is short of space or lacks a part of the log; start it again`;
       throw new PaxmeshError('instance-trimmed', detail);
     }

@@ -244,6 +244,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a record that is damaged on all members costs only that instance, and a new node copies the rest',
   ),
   scripted(
+    'a backup has a hole for a value that the other members trimmed while it ran',
+    { 'expired-is-no-hole': [' && next >= log.firstToSave', ''] },
+    'test/engine/node-backup.test.ts',
+    'a backup fails if the other members trim the only readable copies of a value while it runs',
+  ),
+  scripted(
     'a hole is as long as what this node lacks',
     { 'hole-is-what-all-lack': [', ...lacking.values()', ''] },
     'test/engine/holes.test.ts',
