@@ -1,4 +1,5 @@
 // `paxmesh backup`. A backup only gets its final name once it is complete and verified.
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { open as openFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
@@ -64,10 +65,11 @@ async function save(open: Source, file: string, progress: Progress): Promise<Arc
   // A backup replaces an older one, but must not replace a device such as /dev/null.
   const last = await stat(file).catch(() => null);
   if (last !== null && !last.isFile()) throw new CommandFailed(`${file} is not a regular file`);
-  const partial = `${file}.partial`;
+  // Two backups with the same name can overlap, and must not write to the same file.
+  const partial = `${file}.${randomUUID().slice(0, 8)}.partial`;
   // Only readable by its owner, because it contains everything.
-  const handle = await openFile(partial, 'w', 0o600).catch((error: NodeJS.ErrnoException) => {
-    throw new CommandFailed(`cannot write ${partial}: ${error.code}`);
+  const handle = await openFile(partial, 'wx', 0o600).catch((error: NodeJS.ErrnoException) => {
+    throw new CommandFailed(`cannot write ${file}: ${error.code}`);
   });
   try {
     const write = async (piece: Uint8Array): Promise<void> => {
