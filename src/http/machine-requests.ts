@@ -15,7 +15,7 @@ const LONG_BYTES = 1024 * 1024;
 interface ProposeMore extends Pick<ProposeOptions, 'waitMs'> {
   /** Null for none. Default: that of the request. */
   readonly idempotencyKey?: string | null | undefined;
-  /** The command without what the route has looked up for it. A retry must have the same, even if it finds something else. */
+  /** The command without the fields that the route looked up. Retries are compared by this, because a lookup can change. */
   readonly identity?: string;
 }
 
@@ -38,7 +38,7 @@ export async function proposeTo(
     const digest = digestOf({ ...command, ifMaster: command.ifMaster ?? null, bytes: Buffer.from(identity) });
     command = { ...command, digest };
   }
-  // Its body was just checked, which took as long as reading it again will.
+  // Parsing a large body takes as long as validating it did, so other work gets a turn first.
   if (draft.bytes.length > LONG_BYTES) await request.server.node.budget.next();
   const committed = await request.group.proposals
     .submit(command, { ...proposeOptions(request), waitMs })

@@ -29,7 +29,7 @@ const SERVICE = 'backup';
 /** Groups can be added, moved or removed while they're captured. */
 const ATTEMPTS_MAX = 3;
 const RETRY_MS = 500;
-const PASSING: readonly string[] = ['group-not-found', 'catching-up'];
+const RETRYABLE_CODES: readonly string[] = ['group-not-found', 'catching-up'];
 /** An error names this many groups. */
 const NAMES_MAX = 10;
 
@@ -53,7 +53,7 @@ export interface BackupOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The states of some groups, each after one instance. They're read later, in their order, and then the log. */
+/** The snapshots of some groups. They must be read in their order, and before the log. */
 interface Captured {
   readonly groups: readonly { readonly described: ArchivedGroup; readonly state: AsyncIterable<Uint8Array> }[];
   readonly log?: AsyncIterable<ArchivedValues>;
@@ -81,12 +81,13 @@ export async function backUp(
       throw error;
     });
     const missing = captured.flatMap((each) => each.missing ?? []);
-    const mayPass = attempt < ATTEMPTS_MAX && missing.some(({ code }) => PASSING.includes(code));
+    const shouldRetry = attempt < ATTEMPTS_MAX && missing.some(({ code }) => RETRYABLE_CODES.includes(code));
     const [first] = missing;
-    if (first === undefined || (isPartial && !mayPass && first.group !== MAIN)) return archiveOf(captured, uses, end);
+    if (first === undefined || (isPartial && !shouldRetry && first.group !== MAIN))
+      return archiveOf(captured, uses, end);
     end();
     for (const { group } of missing) uses.hosts.forget(group);
-    if (!mayPass) throw refusalOf(first, missing.slice(1));
+    if (!shouldRetry) throw refusalOf(first, missing.slice(1));
     await sleep(uses.clock, RETRY_MS);
   }
 }
@@ -207,7 +208,7 @@ async function capture(
   const { budget } = uses;
   // A node that lags must not return an old state.
   await machines.barrier();
-  // Fails now rather than in the middle of the stream if only members that are down might have what this node knows it lacks.
+  // Reads the first instance and each known gap now, so that the backup fails before it starts if it needs a member that is down.
   const { firstToSave, unreadable } = values;
   for (const from of [firstToSave, ...unreadable.map(({ first }) => Math.max(first, firstToSave))]) {
     await values.read(from, 1, 1).catch((error: unknown) => {
@@ -246,7 +247,7 @@ async function* keptValues(
   let next = from;
   while (next <= through) {
     const entries = await log.read(next, Math.min(through - next + 1, PAGE_INSTANCES), PAGE_BYTES).catch(lossOf);
-    // The other members don't hold their logs, so an instance that has expired since the capture may only seem to be lost.
+    // The other members keep trimming, so an expired instance can look lost. This node catches up before it records a hole.
     if (entries instanceof InstanceLost) await machines.barrier();
     if (entries instanceof InstanceLost && next >= log.firstToSave) {
       const { numbers, ids } = entries;

@@ -10,7 +10,7 @@ import type { PoolNode } from './pool-node.js';
 const SEARCH_MS = 250;
 export const MOVE_DATA = 'take a backup with the former settings, and restore it into empty Redis servers';
 
-/** The settings contradict what is in Redis. Unlike a Redis that is down, this doesn't pass. */
+/** The settings contradict what is in Redis. Unlike an outage of Redis, retrying doesn't help. */
 export class WrongSettings extends StoreUnusable {}
 
 export function recordOf(gid: string, size: number): string {

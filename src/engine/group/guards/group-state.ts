@@ -47,7 +47,7 @@ export const ANSWERS: Readonly<Record<Exclude<GroupState['name'], 'running'>, An
   removed: { code: 'group-not-found', check: null, showsState: true, passesOn: false },
 };
 
-/** Returns whether a group can go from one phase to another. Only a new process ends `halted`, and nothing ends the last three. */
+/** Returns whether a group can go from one phase to another. It never returns to a less final one. */
 export function mayFollow(former: Phase['name'], next: Phase['name']): boolean {
   return FINALITY[next] >= FINALITY[former];
 }
