@@ -147,10 +147,9 @@ function isWell({ group, halted, master, members, store }: GroupStatus, nodes: r
 }
 
 /** Returns the first failed check of this member, or that its store is full, for the end of its line. */
-function problemOf({ id, needsReadmission }: MemberView, group: string, nodes: readonly ClusterNode[]): string {
+function problemOf({ id }: MemberView, group: string, nodes: readonly ClusterNode[]): string {
   const report = nodes.find((node) => node.id === id)?.groups.find((each) => each.group === group);
-  const isNew = ({ code }: ReadyCheck) => !needsReadmission || code !== 'needs-readmission';
-  const failed = report?.checks.find((check) => !check.ok && isNew(check));
+  const failed = report?.checks.find(({ ok }) => !ok);
   if (failed !== undefined) return `  ${failed.code}: ${failed.detail}`;
   return report === undefined || report.store.available ? '' : `  ${report.store.warnings.at(-1)}`;
 }

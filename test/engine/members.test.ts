@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { jsonDraft } from '../../src/state/state-machine.js';
 import { votersNamed } from '../core/samples.js';
 import { Cluster } from '../sim/cluster.js';
 import { count, counter } from '../sim/counter.js';
@@ -54,6 +55,47 @@ test('a running voter cannot be removed while the group needs it for its quorum'
   // The master and the running voter could choose this change, but afterwards every value would need the dead one.
   await assert.rejects(cluster.result(group.members.remove(running)), { code: 'would-lose-quorum' });
   assert.equal((await cluster.result(group.proposals.submit(count('still works')))).result, 1);
+});
+
+test('a voter cannot be removed while another one has lost votes', async () => {
+  const cluster = await Cluster.start();
+  await cluster.run(2000);
+  cluster.kill('c');
+  await cluster.damagePromise('c');
+  await cluster.startNode('c');
+  await cluster.run(1000);
+  const { members } = cluster.group('a');
+  const barred = () => members.list().members.flatMap(({ id, needsReadmission }) => (needsReadmission ? id : []));
+  await assert.rejects(cluster.result(members.remove('b')), { code: 'would-lose-quorum' });
+  await assert.rejects(cluster.result(members.update('b', { role: 'observer' })), { code: 'would-lose-quorum' });
+  assert.deepEqual(barred(), ['c']);
+
+  await cluster.wipe('c');
+  await cluster.run(1000);
+  await cluster.result(members.readmit('c'));
+  assert.deepEqual(barred(), []);
+  await cluster.result(members.remove('b'));
+});
+
+test('a group keeps a voter that has left main while another one has lost votes in that group', async () => {
+  const cluster = await Cluster.start({ groups: ['main', 'shop'] });
+  await cluster.run(2000);
+  const master = cluster.group('a', 'shop').master.view().node ?? '';
+  const [damaged = '', leaving = ''] = ['a', 'b', 'c'].filter((id) => id !== master);
+  const { members, proposals } = cluster.group(master, 'shop');
+  const append = () => cluster.result(proposals.submit({ machine: 'log', ...jsonDraft('value') }));
+  const putBack = cluster.copyDisk(damaged);
+  await append();
+  await cluster.run(10);
+  cluster.kill(damaged);
+  putBack();
+  await cluster.startNode(damaged);
+  await cluster.run(1000);
+
+  await cluster.result(cluster.group(master).members.update(leaving, { role: 'observer' }));
+  await cluster.run(5000);
+  assert.ok(members.list().members.every(({ role }) => role === 'voter'));
+  await append();
 });
 
 for (const old of ['c', 'd']) {

@@ -66,7 +66,7 @@ test('the advice is to readmit a node only while a majority can do that', () => 
   for (const id of ['b', 'c']) tracker.connected({ id, store: 'a new one' });
   assert.equal(
     tracker.explainNoQuorum(),
-    'b and c might have lost votes with an earlier store, and too few others can vote to readmit them; bring back an earlier store, or run paxmesh recover',
+    'b and c might have lost votes with an earlier store, and too few others can vote to readmit them; start a node with its original store if it is intact, or run paxmesh recover',
   );
 });
 

@@ -97,6 +97,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a running voter cannot be removed while the group needs it for its quorum',
   ),
   scripted(
+    'a voter that has lost votes counts for the quorum after a change',
+    { 'damaged-voters-are-barred': ['!this.hasLostVotes(id) && ', ''] },
+    'test/engine/members.test.ts',
+    'a voter cannot be removed while another one has lost votes',
+  ),
+  scripted(
+    'the master counts on a voter that has lost votes',
+    { 'master-sees-lost-votes': ['!tracker.hasLostVotes(id) && ', ''] },
+    'test/engine/members.test.ts',
+    'a group keeps a voter that has left main while another one has lost votes in that group',
+  ),
+  scripted(
     'a checkpoint lacks the executed commands',
     { 'snapshot-has-ids': skip },
     'test/state/group-snapshot.test.ts',

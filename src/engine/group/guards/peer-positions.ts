@@ -85,8 +85,10 @@ export class PeerPositions {
     return false;
   }
 
-  received(from: PeerHello, { epoch, origin, known, ask, stateBytesMax, machines, reports }: PositionReport): void {
+  received(from: PeerHello, report: PositionReport): void {
+    const { epoch, origin, known, hasLostVotes, ask, stateBytesMax, machines, reports } = report;
     this.#reported.add(from.id);
+    this.#group.tracker.reportedLostVotes(from.id, hasLostVotes);
     this.#group.reports.heard(from, epoch, machines);
     const hasNews = this.#group.reports.learned(reports);
     if (known !== null && this.#hasLess(known)) {
@@ -124,11 +126,12 @@ export class PeerPositions {
   }
 
   #report(to: NodeId, ask: boolean): void {
-    const { epoch, origin, tracker, memory } = this.#group;
+    const { epoch, origin, loop, tracker, memory } = this.#group;
     const known = this.#known(to, tracker.storeOf(to));
+    const hasLostVotes = tracker.lostVote !== null;
     const { reportedMax: stateBytesMax } = memory;
     const { reported: machines, others: reports } = this.#group.reports;
-    this.#group.loop.send(to, { type: 'position', epoch, origin, known, ask, stateBytesMax, machines, reports });
+    loop.send(to, { type: 'position', epoch, origin, known, hasLostVotes, ask, stateBytesMax, machines, reports });
   }
 
   /** A wiped peer has a new store, so information about the old one no longer applies. */

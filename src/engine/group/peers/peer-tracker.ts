@@ -22,6 +22,8 @@ const MEMBERS_UNKNOWN = 'this node is catching up and does not know the members 
 interface KnownNode {
   /** The identity that its store has proved in its last handshake. */
   store?: StoreId;
+  /** Whether it has reported that this store may have lost a vote. */
+  hasLostVotes?: boolean;
   votedAt?: Millis;
   /** The first instance on which it owes this node a vote. */
   owed?: InstanceId | undefined;
@@ -122,8 +124,8 @@ export class PeerTracker {
   connected({ id, store }: PeerHello): void {
     for (const known of this.#nodes.keys()) if (!this.isPresent(known)) this.#nodes.delete(known);
     const node = this.#node(id);
-    // The old progress belonged to another store.
-    if (node.store !== store) node.lastChosen = undefined;
+    // The old reports were about another store.
+    if (node.store !== store) Object.assign(node, { lastChosen: undefined, hasLostVotes: false });
     node.store = store;
     if (!this.#hasOtherStore(id)) node.awaySince = undefined;
     node.owed = undefined;
@@ -221,6 +223,15 @@ export class PeerTracker {
     node.lastChosen = Math.max(lastChosen, node.lastChosen ?? -1);
   }
 
+  reportedLostVotes(id: NodeId, hasLostVotes: boolean): void {
+    this.#node(id).hasLostVotes = hasLostVotes;
+  }
+
+  /** Whether the node doesn't vote because its store is damaged or an old copy. */
+  hasLostVotes(id: NodeId): boolean {
+    return id === this.self ? this.lostVote !== null : this.#nodes.get(id)?.hasLostVotes === true;
+  }
+
   lacks(id: NodeId, missingBytes: number): void {
     this.#node(id).missingBytes = missingBytes;
   }
@@ -258,7 +269,7 @@ export class PeerTracker {
     const lost = `${listOf(barred)} might have lost votes with an earlier store`;
     if (missing <= 0 || (isBehind && missing > down.length)) return MEMBERS_UNKNOWN;
     if (missing > down.length) {
-      return `${lost}, and too few others can vote to readmit ${barred.length === 1 ? 'it' : 'them'}; bring back an earlier store, or run paxmesh recover`;
+      return `${lost}, and too few others can vote to readmit ${barred.length === 1 ? 'it' : 'them'}; start a node with its original store if it is intact, or run paxmesh recover`;
     }
     const reachable = `only ${live} of ${voters.length} members ${are(live)} reachable`;
     const refusal = this.#refusalBy(down);
@@ -341,7 +352,7 @@ export class PeerTracker {
   }
 
   #mustBeReadmitted(id: NodeId): boolean {
-    return id === this.self ? this.needsReadmission !== null : this.#hasOtherStore(id, this.newest);
+    return this.hasLostVotes(id) || this.#hasOtherStore(id, this.newest);
   }
 
   #hasOtherStore(id: NodeId, membership = this.#current): boolean {
@@ -350,8 +361,7 @@ export class PeerTracker {
   }
 
   #mayVote(membership: Membership, id: NodeId): boolean {
-    if (id === this.self && this.lostVote !== null) return false;
-    return mayVote(membership, id, this.storeOf(id));
+    return !this.hasLostVotes(id) && mayVote(membership, id, this.storeOf(id));
   }
 }
 

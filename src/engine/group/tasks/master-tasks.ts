@@ -143,8 +143,9 @@ export function reconcileMembers(
     const keepsVoting = mark === NOT_YET || tracker.keepsVoting(id, mark);
     const awayMs = tracker.awayMs(id, clock.now(), keepsVoting);
     const lastChosen = id === self ? logCache.lastChosen : (tracker.lastChosenAt(id) ?? -1);
+    const mayVote = tracker.isLive(id) && !tracker.hasLostVotes(id) && (keepsVoting || awayMs < goneMs);
     return {
-      store: tracker.isLive(id) && (keepsVoting || awayMs < goneMs) ? tracker.storeOf(id) : null,
+      store: mayVote ? tracker.storeOf(id) : null,
       hasCaughtUp: lastChosen >= mark && lastChosen >= tracker.current.version,
       isStopping: tracker.isStopping(id),
       isDrained: tracker.isDrained(id),
