@@ -15,8 +15,10 @@ import { InstanceLost, isErrorCode, lossOf, PaxmeshError, StoreUnusable, storeUn
 import type { GroupHosts } from '../fleet/group-hosts.js';
 import type { Group } from '../group/group.js';
 import { formatChecksum } from '../group/log/checksum.js';
+import type { InstanceRange } from '../log-store.js';
 import { BYTES_PER_MICRO, type WorkBudget } from '../loop/work-budget.js';
 import type { Clock, Trace } from '../ports.js';
+import { rangeAt } from '../ranges.js';
 import { answer, type Calls, resultIn } from '../services/calls.js';
 import type { Tunnel } from '../services/tunnels.js';
 import { sleep } from '../sleep.js';
@@ -210,9 +212,10 @@ async function capture(
   await machines.barrier();
   // Reads the first instance and each known gap now, so that the backup fails before it starts if it needs a member that is down.
   const { firstToSave, unreadable } = values;
+  const holes: InstanceRange[] = [];
   for (const from of [firstToSave, ...unreadable.map(({ first }) => Math.max(first, firstToSave))]) {
     await values.read(from, 1, 1).catch((error: unknown) => {
-      lossOf(error instanceof StoreUnusable ? storeUnavailable(error) : error);
+      holes.push(lossOf(error instanceof StoreUnusable ? storeUnavailable(error) : error).numbers);
     });
   }
   const { machineWithoutSnapshot, membership, applied, commandNames, stateBytes } = replicated;
@@ -224,7 +227,7 @@ async function capture(
   const chain = formatChecksum(applier.checksum);
   const described = { group: name, gid, instanceId: applied, chain, machines: commandNames, stateBytes };
   checkpoints.holdLog(values.firstToSave, ended);
-  const log = keptValues(name, group, budget, values.firstToSave, applied);
+  const log = keptValues(name, group, budget, { from: values.firstToSave, through: applied, holes });
   try {
     const state = budget.divide(replicated.snapshots.capture());
     return { groups: [{ described, state }], log, added: replicated.groups.list.added };
@@ -236,20 +239,20 @@ async function capture(
 /**
  * Returns the instances `from` to `through`, with their holes. Throws instance-trimmed if any of them is trimmed before it's read.
  * Even the oldest ones can't be left out, because the streams and consumers in the captured state may still need them.
+ * `holes` were already lost when the state was captured.
  */
 async function* keptValues(
   group: string,
   { values: log, machines }: Group,
   budget: WorkBudget,
-  from: InstanceId,
-  through: InstanceId,
+  { from, through, holes }: { from: InstanceId; through: InstanceId; holes: readonly InstanceRange[] },
 ): AsyncGenerator<ArchivedValues> {
   let next = from;
   while (next <= through) {
     const entries = await log.read(next, Math.min(through - next + 1, PAGE_INSTANCES), PAGE_BYTES).catch(lossOf);
     // The other members keep trimming, so an expired instance can look lost. This node catches up before it records a hole.
     if (entries instanceof InstanceLost) await machines.barrier();
-    if (entries instanceof InstanceLost && next >= log.firstToSave) {
+    if (entries instanceof InstanceLost && (next >= log.firstToSave || rangeAt(holes, next) !== undefined)) {
       const { numbers, ids } = entries;
       const count = Math.min(numbers.end, through + 1) - next;
       yield { group, from: next, values: [], hole: { count, first: ids.first, next: ids.end } };

@@ -257,7 +257,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a backup has a hole for a value that the other members trimmed while it ran',
-    { 'expired-is-no-hole': [' && next >= log.firstToSave', ''] },
+    { 'expired-is-no-hole': ['next >= log.firstToSave', 'true'] },
     'test/engine/node-backup.test.ts',
     'a backup fails if the other members trim the only readable copies of a value while it runs',
   ),
