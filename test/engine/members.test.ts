@@ -57,13 +57,66 @@ test('a running voter cannot be removed while the group needs it for its quorum'
   assert.equal((await cluster.result(group.proposals.submit(count('still works')))).result, 1);
 });
 
-test('a voter cannot be removed while another one has lost votes', async () => {
+test('a voter cannot be removed while the store of another one is down', async () => {
   const cluster = await Cluster.start();
+  const { members } = cluster.group('a');
+  const startStore = await cluster.stopStore('c');
+  const demote = () => cluster.result(members.update('b', { role: 'observer' }));
+  await assert.rejects(demote(), { code: 'would-lose-quorum' });
+  startStore();
+  await cluster.run(5000);
+  await demote();
+});
+
+/** Restarts c with a damaged store, so that it follows the log without voting. */
+async function damage(cluster: Cluster): Promise<void> {
   await cluster.run(2000);
   cluster.kill('c');
   await cluster.damagePromise('c');
   await cluster.startNode('c');
   await cluster.run(1000);
+}
+
+test('a voter that stops does not wait for a standby that has lost votes', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000, goneMs: 2000 });
+  const { members } = cluster.group('a');
+  await cluster.join('d');
+  await cluster.result(members.add({ id: 'd', url: 'http://d', role: 'standby' }));
+  await damage(cluster);
+  const roleOfC = () => members.list().members.find(({ id }) => id === 'c')?.role;
+  await cluster.until('d has replaced c', () => roleOfC() === 'standby');
+  assert.equal(await cluster.result(cluster.node('b').leave(5000)), true);
+  assert.equal(roleOfC(), 'standby');
+});
+
+test('keys expire again when a voter that had lost votes returns with its intact store', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  const { machines, proposals } = cluster.group('a');
+  const restart = async (putBack?: () => void) => {
+    cluster.kill('c');
+    putBack?.();
+    await cluster.startNode('c');
+    await cluster.run(3000);
+  };
+  await cluster.run(2000);
+  const oldCopy = cluster.copyDisk('c');
+  await restart();
+  await restart();
+  cluster.kill('b');
+  await cluster.run(3000);
+  const intact = cluster.copyDisk('c');
+  await restart(oldCopy);
+  assert.equal(cluster.node('a').group('main')?.tracker.hasQuorum(), false);
+  await restart(intact);
+  const put = jsonDraft({ op: 'put', key: 'k', value: 1, ttlMs: 2000 });
+  await cluster.result(proposals.submit({ machine: 'kv', ...put }));
+  await cluster.run(10_000);
+  assert.equal((await cluster.result(machines.query('kv', { op: 'get', key: 'k' }, {}))).answer, null);
+});
+
+test('a voter cannot be removed while another one has lost votes', async () => {
+  const cluster = await Cluster.start();
+  await damage(cluster);
   const { members } = cluster.group('a');
   const barred = () => members.list().members.flatMap(({ id, needsReadmission }) => (needsReadmission ? id : []));
   await assert.rejects(cluster.result(members.remove('b')), { code: 'would-lose-quorum' });

@@ -35,7 +35,7 @@ test('a node that may have lost a vote does not advise to wipe the last stores',
   tracker.lostVote = 'the end of the log is missing';
   assert.equal(
     tracker.needsReadmission,
-    'the end of the log is missing; if a majority can still vote, wipe the store, then run paxmesh members readmit a; ' +
+    'the end of the log is missing; if all groups in this store have a majority without it, wipe the store, then run paxmesh members readmit a; ' +
       'if not, keep all stores and run paxmesh recover',
   );
 });

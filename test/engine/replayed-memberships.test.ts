@@ -96,5 +96,5 @@ test('a damaged node that used to be the only voter points to the members that h
   cluster.kill('a');
   await cluster.damagePromise('a');
   await cluster.startNode('a');
-  assert.match(problemsOf(cluster, 'a'), /needs-readmission: .*if a majority can still vote, wipe the store/);
+  assert.match(problemsOf(cluster, 'a'), /needs-readmission: .*have a majority without it, wipe the store/);
 });

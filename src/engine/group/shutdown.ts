@@ -67,7 +67,7 @@ export class Shutdown {
     if (own === undefined || !tracker.hasQuorum()) return true;
     if (placement === null) {
       return mayStop(tracker.current, self, logCache.lastChosen, (id) =>
-        tracker.stays(id) ? tracker.storeOf(id) : null,
+        tracker.canTakeVote(id) ? tracker.storeOf(id) : null,
       );
     }
     if (placement.isPlaced()) return true;

@@ -92,15 +92,15 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a change that costs the quorum is accepted',
-    { 'quorum-survives-change': [/=.*/, '= null;'] },
+    { 'quorum-survives-change': [/=.*/, '= null;'], 'remaining-voters-confirm': skip },
     'test/engine/members.test.ts',
     'a running voter cannot be removed while the group needs it for its quorum',
   ),
   scripted(
-    'a voter that has lost votes counts for the quorum after a change',
-    { 'damaged-voters-are-barred': ['!this.hasLostVotes(id) && ', ''] },
+    'a voter whose store has failed counts for the quorum after a change',
+    { 'remaining-voters-confirm': skip },
     'test/engine/members.test.ts',
-    'a voter cannot be removed while another one has lost votes',
+    'a voter cannot be removed while the store of another one is down',
   ),
   scripted(
     'the master counts on a voter that has lost votes',

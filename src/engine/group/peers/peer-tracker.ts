@@ -174,7 +174,7 @@ export class PeerTracker {
   }
 
   get #standbys(): readonly Member[] {
-    return this.#current.members.filter((member) => member.role === 'standby' && this.stays(member.id));
+    return this.#current.members.filter((member) => member.role === 'standby' && this.canTakeVote(member.id));
   }
 
   /** Says what this node waits for before it stops. */
@@ -187,6 +187,10 @@ export class PeerTracker {
   /** Whether the node is connected, and was not told to stop. */
   stays(id: NodeId): boolean {
     return this.isLive(id) && !this.isStopping(id);
+  }
+
+  canTakeVote(id: NodeId): boolean {
+    return this.stays(id) && !this.hasLostVotes(id);
   }
 
   /** Whether the node is a member or connected. Other nodes may never return, so nothing is stored about them. */
@@ -315,7 +319,7 @@ export class PeerTracker {
     if (this.lostVote === null) return null;
     if (this.isAloneIn(this.newest)) return `${this.lostVote}; stop this node, then run paxmesh recover`;
     // If all nodes have lost votes, the last copies of the log are in their stores.
-    return `${this.lostVote}; if a majority can still vote, wipe the store, then ${readmit}; if not, keep all stores and run paxmesh recover`;
+    return `${this.lostVote}; if all groups in this store have a majority without it, wipe the store, then ${readmit}; if not, keep all stores and run paxmesh recover`;
   }
 
   /** Whether this node is the only voter, in which case no other node knows what it has lost. */
