@@ -445,4 +445,16 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/engine/checkpoint-install.test.ts',
     'a checkpoint with a changed byte is not installed, even if it can be read',
   ),
+  scripted(
+    'a node forgets a page that it copied during a trim',
+    { 'copy-outlives-a-trim': [/if \(.*?\)/, 'if (this.#cutAt === NOT_CUT)'] },
+    'test/engine/kept-values.test.ts',
+    'a node knows that it has copied a page if a trim of older entries started during the write',
+  ),
+  scripted(
+    'a copied page undoes a trim',
+    { 'trim-outlives-a-copy': skip },
+    'test/engine/kept-values.test.ts',
+    'a copied page does not bring back the entries that were trimmed during the write',
+  ),
 ];

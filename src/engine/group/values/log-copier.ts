@@ -6,7 +6,7 @@ import type { InstanceId } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
 import { TEACH_BYTES_MAX } from '../../../core/limits.js';
 import type { InstanceRange } from '../../log-store.js';
-import { rangeAt } from '../../ranges.js';
+import { END_OF_LOG, rangeAt } from '../../ranges.js';
 import { ReadAhead } from '../copying/read-ahead.js';
 import type { GroupComponents } from '../group-components.js';
 import type { GroupHealth } from '../guards/group-health.js';
@@ -26,6 +26,7 @@ type Uses = Pick<
 const RETRY_MS = 100;
 const RETRY_MS_MAX = 2000;
 const HOLES_RETRY_MS_MAX = 60_000;
+const NOT_CUT = -1;
 
 export class LogCopier {
   readonly #group: Uses;
@@ -38,8 +39,8 @@ export class LogCopier {
   #pauseMs = RETRY_MS;
   /** Set during a pause. */
   #endPause: (() => void) | null = null;
-  /** Incremented when the beginning of the log moves forward. */
-  #cuts = 0;
+  /** The highest instance that the log was trimmed to during the current attempt, or END_OF_LOG if a checkpoint replaced it. */
+  #cutAt: InstanceId = NOT_CUT;
   /** Trims that may not have reached the store. They aren't ordered with commits. */
   #trims = 0;
   #isClosed = false;
@@ -74,7 +75,7 @@ export class LogCopier {
 
   /** Called when a checkpoint has replaced the log. */
   installed(): void {
-    this.#cuts++;
+    this.#cutAt = END_OF_LOG;
     this.#values.forgetBelow(this.#values.firstKept);
     this.retry();
   }
@@ -91,7 +92,7 @@ export class LogCopier {
   async freeSpace(before = this.#values.firstKept): Promise<void> {
     const { id, store } = this.#group;
     this.#detached.forgetBelow(before);
-    this.#cuts++;
+    this.#cutAt = Math.max(this.#cutAt, before);
     this.#trims++;
     try {
       await store.trim(id, before);
@@ -191,22 +192,23 @@ export class LogCopier {
 
   /** Returns whether a detached range ended where the log began, and is now a part of it. */
   async #joinDetached(): Promise<boolean> {
-    const { logCache } = this.#group;
-    const [cuts, end] = [this.#cuts, logCache.firstInStore];
+    const end = this.#group.logCache.firstInStore;
+    this.#cutAt = NOT_CUT;
     const range = rangeAt(this.#detached.ranges, end - 1);
     if (range === undefined) return false;
     const { entries, lacks } = await this.#own.holding(end - 1, 1);
     await this.#mustLeadTo(end, entries);
     // The last readable entry is written again, because a store's log ends with its newest record, and may not have one yet.
     const last = lacks !== null && lacks.first > range.first ? await this.#own.read(lacks.first - 1, 1, 1) : entries;
-    return this.#beginEarlier(cuts, { first: range.first, end }, last, []);
+    return this.#beginEarlier({ first: range.first, end }, last, []);
   }
 
   /** Stores the entries before the log, or passes a hole there. Returns whether the log now begins earlier. */
   async #extend(source: ReadAhead): Promise<boolean> {
     const { capacity, logCache } = this.#group;
     const values = this.#values;
-    const [cuts, before, end] = [this.#cuts, logCache.firstKept, logCache.firstInStore];
+    const [before, end] = [logCache.firstKept, logCache.firstInStore];
+    this.#cutAt = NOT_CUT;
     // Copying only a part would make the disk short of space, so that it would be deleted again.
     if (!capacity.hasSpare(values.missingBytes) || end > logCache.lastChosen + 1) return false;
     const page = [...(await source.before(values.firstKept, before))];
@@ -216,7 +218,7 @@ export class LogCopier {
     // These were learned again, and are only in memory.
     if (end > before) page.push(...(await logCache.read(before, end - before, Number.POSITIVE_INFINITY)));
     await this.#mustLeadTo(end, page);
-    return this.#beginEarlier(cuts, { first, end }, page, holes);
+    return this.#beginEarlier({ first, end }, page, holes);
   }
 
   /** Doesn't wait for a member that is down if there are older entries to copy, because a hole can be filled later. */
@@ -226,16 +228,20 @@ export class LogCopier {
     return found.isLost || found.first > this.#values.firstKept ? [{ first: found.first, end }] : [];
   }
 
-  /** Adds this range to the log, unless the log was cut since `cuts` was read. */
+  /** Adds this range to the log, unless the log was cut earlier in this attempt. */
   async #beginEarlier(
-    cuts: number,
     { first, end }: InstanceRange,
     entries: readonly Entry[],
     holes: readonly InstanceRange[],
   ): Promise<boolean> {
-    if (cuts !== this.#cuts || this.#trims > 0 || !this.#mayWrite) return false;
+    const { logCache } = this.#group;
+    if (this.#cutAt !== NOT_CUT || this.#trims > 0 || !this.#mayWrite) return false;
     await this.#own.write(entries, holes, { type: 'extend', instance: first, before: end });
-    if (cuts === this.#cuts) this.#group.logCache.extended(first);
+    // A trim may have started during the write. The part of the range that it spares is in the store, whichever got there first.
+    const begin = Math.max(first, this.#cutAt);
+    if (begin < logCache.firstKept) logCache.extended(begin);
+    // If the trim got there first, the write has undone it.
+    if (first < begin && begin <= end) await this.freeSpace(begin);
     return true;
   }
 
