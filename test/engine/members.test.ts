@@ -68,6 +68,14 @@ test('a voter cannot be removed while the store of another one is down', async (
   await demote();
 });
 
+test('a voter cannot be removed while the log of another one differs', async (context) => {
+  const cluster = await Cluster.start();
+  const replica = cluster.node('a').group('main')?.replica;
+  assert.ok(replica);
+  context.mock.method(replica, 'hasOtherLog', (peer: string) => peer === 'c');
+  await assert.rejects(cluster.result(cluster.group('a').members.remove('b')), { code: 'would-lose-quorum' });
+});
+
 /** Restarts c with a damaged store, so that it follows the log without voting. */
 async function damage(cluster: Cluster): Promise<void> {
   await cluster.run(2000);
