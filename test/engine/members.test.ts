@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PaxmeshError } from '../../src/engine/errors.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { votersNamed } from '../core/samples.js';
 import { Cluster } from '../sim/cluster.js';
+import { componentsOf } from '../sim/components.js';
 import { count, counter } from '../sim/counter.js';
 import { TestGroup } from './test-group.js';
 
@@ -75,6 +77,34 @@ test('a voter cannot be removed while the log of another one differs', async (co
   context.mock.method(replica, 'hasOtherLog', (peer: string) => peer === 'c');
   await assert.rejects(cluster.result(cluster.group('a').members.remove('b')), { code: 'would-lose-quorum' });
 });
+
+test('a resize that cannot take a vote away says that the new number is committed', async () => {
+  const cluster = await Cluster.start({ nodes: ['a', 'b', 'c', 'd', 'e'] });
+  cluster.isLost = ({ message }) => message.type === 'read-index';
+  await assert.rejects(cluster.result(cluster.group('a').members.resize(3)), {
+    code: 'would-lose-quorum',
+    outcome: 'committed',
+    message: /^the number of voters is set to 3, but . still votes: too few/,
+  });
+});
+
+for (const request of ['remove', 'replace'] as const) {
+  test(`a request to ${request} a member does not deny its first step if the second one is refused`, async (context) => {
+    const cluster = await Cluster.start();
+    const { members } = cluster.group('a');
+    for (const id of ['d', 'e']) await cluster.join(id);
+    await cluster.result(members.add({ id: 'd', url: 'http://d', role: 'observer' }));
+    const { copies, proposals, tracker } = componentsOf(cluster.node('a').main);
+    const submitSystem = proposals.submitSystem.bind(proposals);
+    context.mock.method(copies, 'mayRemove', () => tracker.current.members.some(({ isLeaving }) => isLeaving));
+    context.mock.method(proposals, 'submitSystem', (...args: Parameters<typeof submitSystem>) => {
+      const isRemoval = Buffer.from(args[1].bytes).includes('"op":"remove"');
+      return isRemoval ? Promise.reject(new PaxmeshError('overloaded', 'try again later')) : submitSystem(...args);
+    });
+    const answer = request === 'remove' ? members.remove('d') : members.replace('d', { id: 'e', url: 'http://e' });
+    await assert.rejects(cluster.result(answer), { code: 'overloaded', outcome: 'committed' });
+  });
+}
 
 /** Restarts c with a damaged store, so that it follows the log without voting. */
 async function damage(cluster: Cluster): Promise<void> {
