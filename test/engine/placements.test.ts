@@ -157,6 +157,19 @@ test('the members of a group are changed on their own, and two changes at the sa
   assert.equal(servers.any.main.members.list().members.length, 6);
 });
 
+test('a group can move back to servers that still wait for their values to be copied', async () => {
+  const servers = await Servers.start('de');
+  const { cluster } = servers;
+  await servers.add(1, ['a', 'b', 'c']);
+  cluster.isLost = ({ group, message }) => group !== 'main' && message.type === 'stored-report';
+  await cluster.result(servers.any.groups.place('g0', ['c', 'd', 'e']));
+  await cluster.until('a and b have no votes', () => servers.voters('g0') === 'cde');
+  await cluster.result(servers.any.groups.place('g0', ['a', 'b', 'c']));
+  await cluster.run(100);
+  cluster.isLost = () => false;
+  await servers.untilOn('g0', 'abc');
+});
+
 test('a lost server keeps its groups for ten minutes, and then loses them a few at a time', async () => {
   const servers = await Servers.start('def');
   const names = await servers.add(2 * MOVES_MAX, ['a', 'd', 'e']);

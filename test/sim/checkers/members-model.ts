@@ -68,7 +68,10 @@ function changed(change: Change, { gid, version, members, voters = 3 }: Membersh
   const role = (change['role'] as Member['role'] | null) ?? wantedRole(member);
   if (members.some((other) => other !== member && other.url === url)) return null;
   if (role === wantedRole(member)) return url === member.url ? null : put({ ...member, url });
-  return isLast ? null : put(newMember(change.id, url, role));
+  if (isLast) return null;
+  const updated = put(newMember(change.id, url, role));
+  // Asking for the vote of a member cancels its replacement.
+  return role === 'voter' ? unlinked(updated, change.id) : updated;
 }
 
 function added(change: Change, members: readonly Member[]): readonly Member[] | null {
@@ -100,16 +103,18 @@ function wantedRole({ candidate, role }: Member): Member['role'] {
 }
 
 function without(members: readonly Member[], gone: NodeId): readonly Member[] {
-  return members
-    .filter(({ id }) => id !== gone)
-    .map((member) => {
-      const { replaces, successor, ...rest } = member;
-      return {
-        ...rest,
-        ...(replaces === undefined || replaces === gone ? {} : { replaces }),
-        ...(successor === undefined || successor === gone ? {} : { successor }),
-      };
-    });
+  return unlinked(members, gone).filter(({ id }) => id !== gone);
+}
+
+function unlinked(members: readonly Member[], gone: NodeId): readonly Member[] {
+  return members.map((member) => {
+    const { replaces, successor, ...rest } = member;
+    return {
+      ...rest,
+      ...(replaces === undefined || replaces === gone ? {} : { replaces }),
+      ...(successor === undefined || successor === gone ? {} : { successor }),
+    };
+  });
 }
 
 /** The master compares positions five times a second with what it had at the last comparison, by its own clock. */

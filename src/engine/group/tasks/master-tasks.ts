@@ -271,8 +271,9 @@ function changesTowards(main: Membership, current: Membership): readonly Members
       const replaced = role === 'voter' ? votersOf({ members: old })[0] : null;
       return [{ op: 'add', ...basis, id, url, role, replaces: replaced?.id ?? null }];
     }
-    // It was replaced, and only stays until its values are copied. With a vote, it would lose that again and again.
-    if (own.role !== 'voter' && votersOf(current).some(({ replaces }) => replaces === id)) return [];
+    // This group has got further than `main` with the replacement of this member, which only stays until its values are copied.
+    const isReplaced = (among: readonly Member[]) => among.some(({ replaces }) => replaces === id);
+    if (own.role !== 'voter' && isReplaced(votersOf(current)) && isReplaced(main.members)) return [];
     if (own.url !== url || requestedRole(own) !== role) {
       const isPossible = role === 'voter' || mayLose(own);
       // Members can swap addresses, so another one might still have this URL here.
