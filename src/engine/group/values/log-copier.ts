@@ -35,6 +35,8 @@ export class LogCopier {
   readonly #own: OwnLog;
   readonly #detached: DetachedLog;
   readonly #progress: ProgressReports;
+  /** Returns the first instance that this node is about to copy, or that a backup or a checkpoint transfer needs. */
+  readonly #firstNeeded: () => InstanceId;
   #isCopying = false;
   #pauseMs = RETRY_MS;
   /** Set during a pause. */
@@ -52,6 +54,7 @@ export class LogCopier {
     own: OwnLog,
     detached: DetachedLog,
     progress: ProgressReports,
+    firstNeeded: () => InstanceId,
   ) {
     this.#group = group;
     this.#health = health;
@@ -59,6 +62,7 @@ export class LogCopier {
     this.#own = own;
     this.#detached = detached;
     this.#progress = progress;
+    this.#firstNeeded = firstNeeded;
   }
 
   close(): void {
@@ -88,8 +92,8 @@ export class LogCopier {
     return this.freeSpace(before);
   }
 
-  /** Lets the store delete what this node has no use for. By default, that spares what it is about to copy. */
-  async freeSpace(before = this.#values.firstKept): Promise<void> {
+  /** Lets the store delete what this node has no use for. */
+  async freeSpace(before = this.#firstNeeded()): Promise<void> {
     const { id, store } = this.#group;
     this.#detached.forgetBelow(before);
     this.#cutAt = Math.max(this.#cutAt, before);
@@ -169,7 +173,7 @@ export class LogCopier {
   /** Deletes detached entries that the retention has ended. */
   async #freeDetached(): Promise<void> {
     const { logCache, trace } = this.#group;
-    const before = Math.min(this.#values.firstKept, logCache.firstKept);
+    const before = Math.min(this.#firstNeeded(), logCache.firstKept);
     if (!this.#mayWrite || (this.#detached.ranges[0]?.first ?? before) >= before) return;
     await this.freeSpace(before).catch((error: unknown) => {
       trace({ name: 'trim-failed', level: 'warn', fields: { before, reason: String(error) } });
