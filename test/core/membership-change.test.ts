@@ -127,6 +127,21 @@ test('a replacement learns first, gets its vote, and then the old voter is remov
   assert.deepEqual(membership.members.at(-1), { id: 'd', url: 'http://d', role: 'voter', store: 'D' });
 });
 
+test('giving a replaced member its vote back cancels the replacement, unless the two share an address', () => {
+  const old: Member = { id: 'a', url: 'http://a', role: 'observer', store: null };
+  const giveVoteBack = (url: string) => {
+    const members: Member[] = [old, { id: 'b', url, role: 'voter', store: 'b', replaces: 'a' }];
+    const change = { op: 'update', gid: 'g', expects: VERSION, id: 'a', url: null, role: 'voter' } as const;
+    const after = changedMembership({ gid: 'g', version: VERSION, members }, change, NEXT);
+    return 'code' in after ? after.code : after.members;
+  };
+  assert.deepEqual(giveVoteBack('http://b'), [
+    { ...old, role: 'learner', candidate: true },
+    { id: 'b', url: 'http://b', role: 'voter', store: 'b' },
+  ]);
+  assert.equal(giveVoteBack('http://a'), 'member-exists');
+});
+
 test('the master can finish any replacement, even at the same address and with another change in between', () => {
   const sight: Sight = {
     store: 'S',
