@@ -452,6 +452,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node knows that it has copied a page if a trim of older entries started during the write',
   ),
   scripted(
+    'the log is deleted for a checkpoint that is only in memory',
+    { 'trim-needs-stored-checkpoint': instead('return this.#writer.firstHeld;') },
+    'test/engine/kept-values.test.ts',
+    'a node keeps its log if the store fails before it names the checkpoint that replaces that log',
+  ),
+  scripted(
+    'values are copied beyond the end of the stored log',
+    { 'copy-needs-stored-log': ['logCache.firstKept', '0'] },
+    'test/engine/kept-values.test.ts',
+    'a node does not copy values into a log that has not reached them',
+  ),
+  scripted(
     'a copied page undoes a trim',
     { 'trim-outlives-a-copy': skip },
     'test/engine/kept-values.test.ts',

@@ -35,7 +35,7 @@ export class LogCopier {
   readonly #own: OwnLog;
   readonly #detached: DetachedLog;
   readonly #progress: ProgressReports;
-  /** Returns the first instance that this node is about to copy, or that a backup or a checkpoint transfer needs. */
+  /** Returns the first instance that this node is about to copy, or that a restart, a backup or a transfer needs. */
   readonly #firstNeeded: () => InstanceId;
   #isCopying = false;
   #pauseMs = RETRY_MS;
@@ -123,8 +123,10 @@ export class LogCopier {
     return this.#isClosed || (this.#values.isComplete && this.#values.unreadable.length === 0);
   }
 
+  /** If the store failed during the installation of a checkpoint, its log ends before the one in memory begins. */
   get #mayWrite(): boolean {
-    return !this.#isClosed && this.#group.loop.replica !== null && !this.#health.isCorrupt;
+    const { logCache, loop } = this.#group;
+    return !this.#isClosed && (loop.replica?.open ?? -1) >= logCache.firstKept && !this.#health.isCorrupt;
   }
 
   async #copy(): Promise<void> {
