@@ -99,6 +99,10 @@ export class Story {
     }
   }
 
+  includes(text: string): boolean {
+    return this.#lines.some((line) => line.text === text);
+  }
+
   /** The last lines about these things, and all faults. */
   about(things: readonly string[]): string[] {
     const lines = this.#lines.filter(

@@ -134,7 +134,10 @@ export const deploys: Workload = Object.assign(
       }
       await pause(15_000);
       for (const node of cluster.nodes) {
-        const mayStop = (fleet.apps.get(node.id) ?? 1) < fleet.used;
+        // A full node gets a new checkpoint instead of the log, and then needs an empty store to go back: see change-a-machine.md.
+        const hasLostLog = story.includes(`node ${node.id} has a full disk`) && node.log.includes('"installed"');
+        const mayStop =
+          (fleet.apps.get(node.id) ?? 1) < fleet.used || (hasLostLog && node.stderr.includes('with an empty store'));
         scene.check(node.isRunning || mayStop, `${node.id} does not start: ${node.stderr}`, 'operator');
       }
       story.add('operator', 'deploys a version with a correct snapshot');
