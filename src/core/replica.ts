@@ -4,7 +4,7 @@
 import { Acceptor, type OwnVote } from './acceptor.js';
 import { type Ballot, compareBallots, sameBallot } from './ballot.js';
 import type { ChecksumFunction } from './checksum.js';
-import type { ChecksumMismatch, Effects } from './effects.js';
+import type { ChecksumMismatch, Effects, Entry } from './effects.js';
 import type { InstanceId, Millis, NodeId, StoreId } from './ids.js';
 import { invariant } from './invariant.js';
 import { LagTracker } from './lag-tracker.js';
@@ -72,6 +72,8 @@ export type Input =
       /** The members that decide `instance + 1`. */
       readonly membership: Membership;
     }
+  /** The chosen entries from the open instance on, which this node had learned before its store failed. */
+  | { readonly type: 'relearn'; readonly entries: readonly Entry[] }
   /** Part of a checkpoint has arrived. */
   | { readonly type: 'receiving-checkpoint' }
   /** A peer has announced entries, which are still on their way. */
@@ -233,6 +235,9 @@ export class Replica implements ProposerContext {
       case 'install':
         this.#install(input, now, out);
         break;
+      case 'relearn':
+        for (const entry of input.entries) this.#relearn(entry, now, out);
+        break;
       case 'receiving-checkpoint':
         this.#lag.receivingCheckpoint(now);
         break;
@@ -363,6 +368,12 @@ export class Replica implements ProposerContext {
       // Tells the sender that this member has caught up, so that a proposer repeats messages that need an answer.
       this.#ask(from, out);
     }
+  }
+
+  #relearn({ instance, ballot, value, checksum }: Entry, now: Millis, out: Effects): void {
+    invariant(instance === this.#open, 'no-gap', () => `instance ${instance} is learned again at ${this.#open}`);
+    out.writes.push({ type: 'record', instance, ballot, chosen: true, checksum, value });
+    this.#close(value, ballot, checksum, now, out);
   }
 
   /** A checkpoint replaces the log. The promise stays as it is, because it belongs to the group. */

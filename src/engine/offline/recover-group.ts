@@ -165,7 +165,7 @@ async function readEnd(store: LogStore, group: GroupId, others: readonly LogStor
   const { log, stored } = await repairedLog(store, group, from, others);
   const { last, firstKept } = stored;
   const { open, lostVote } = startingPoint(stored, base);
-  if (base === null && firstKept > 0) {
+  if (firstKept > from) {
     throw new NotRecoverable(
       `group ${nameOf(group)}: the log begins at ${firstKept}, and there is no readable checkpoint with the state before that${INSTEAD}`,
     );

@@ -458,6 +458,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node keeps its log if the store fails before it names the checkpoint that replaces that log',
   ),
   scripted(
+    'a full node waits for entries before it takes a checkpoint',
+    { 'lost-entries-are-stored': skip },
+    'test/engine/checkpoint-and-log.test.ts',
+    'a node can take a checkpoint after a failed write even if its store is too full for new entries',
+  ),
+  scripted(
+    'any checkpoint is taken for the state before the log',
+    { 'log-continues-checkpoint': ['saved + 1', '0 && base === null'] },
+    'test/engine/checkpoint-and-log.test.ts',
+    'a node that has replaced its damaged checkpoint with one from before its log can restart',
+  ),
+  scripted(
     'values are copied beyond the end of the stored log',
     { 'copy-needs-stored-log': ['logCache.firstKept', '0'] },
     'test/engine/kept-values.test.ts',
