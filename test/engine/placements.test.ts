@@ -1,14 +1,17 @@
 // Groups on some of many nodes.
 // only in test:all
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
 import type { GroupApi } from '../../src/engine/api.js';
+import { PaxmeshError } from '../../src/engine/errors.js';
 import type { Voters } from '../../src/engine/fleet/placements.js';
+import type { Group } from '../../src/engine/group/group.js';
 import { FORGOTTEN_AFTER, MOVES_MAX, STANDS_BY_FOR } from '../../src/engine/limits.js';
 import type { StateMachine } from '../../src/state/state-machine.js';
 import { idsOf } from '../../src/state/system/groups.js';
 import { Cluster, type ClusterOptions } from '../sim/cluster.js';
+import { componentsOf } from '../sim/components.js';
 
 const GONE_MS = 1000;
 /** Stands for ten minutes. */
@@ -312,4 +315,53 @@ test('a server that a group has left does not hold back its machines', async () 
   await servers.add(1, ['a', 'b', 'c']);
   await servers.move('g0', 'abd');
   await servers.cluster.result(servers.group('g0').proposals.submit(COUNT));
+});
+
+/** Returns a cluster with the group `old`, and a node whose store fails at its next write and doesn't come back. */
+async function withFailingStore(context: TestContext) {
+  const cluster = await Cluster.start({ saveMs: () => 5 });
+  await cluster.result(cluster.node(cluster.master).groups.add('old'));
+  await cluster.run(1000);
+  const node = cluster.node(cluster.others[0] ?? '');
+  for (const method of ['commit', 'open'] as const)
+    context.mock.method(componentsOf(node.main).store, method, () => Promise.reject(new Error('the disk has failed')));
+  return { cluster, node, names: () => cluster.node(cluster.master).groupNames };
+}
+
+test('a node whose store fails while it adds a group says that the group was added', async (context) => {
+  const { cluster, node, names } = await withFailingStore(context);
+  await assert.rejects(cluster.result(node.groups.add('new')), { code: 'proposal-timeout', outcome: 'committed' });
+  assert.ok(names().includes('new'));
+});
+
+test('a node whose store fails while it removes a group says in time that the group was removed', async (context) => {
+  const { cluster, node, names } = await withFailingStore(context);
+  await assert.rejects(cluster.result(node.groups.remove('old')), { code: 'proposal-timeout', outcome: 'committed' });
+  assert.ok(!names().includes('old'));
+});
+
+test('a move counts as committed if another request removes the group before it ends', async () => {
+  const { cluster, any: node } = await Servers.start('');
+  await cluster.result(node.groups.add('moved'));
+  await cluster.result(node.groups.place('moved', ['b']));
+  const [move] = await cluster.answers<unknown>([node.hosts.untilMoved('moved', {}), node.groups.remove('moved')]);
+  assert.ok(move?.status === 'rejected');
+  assert.deepEqual([move.reason.code, move.reason.outcome], ['group-not-found', 'committed']);
+});
+
+test('a forced removal from a group counts as committed if its second step races and the retry is refused', async (context) => {
+  const servers = await Servers.start('');
+  await servers.add(1, ['a', 'b', 'c']);
+  const group = servers.group('g0', 'a') as Group;
+  const { copies, health, proposals } = componentsOf(group);
+  // The member seems to be needed, so the master leaves its removal to the request.
+  for (const id of 'bc')
+    context.mock.method(componentsOf(servers.group('g0', id) as Group).copies, 'canDoWithout', () => false);
+  context.mock.method(copies, 'canDoWithout', () => false);
+  context.mock.method(proposals, 'submitSystem', () => {
+    context.mock.method(health, 'refusal', () => new PaxmeshError('overloaded', 'try again later'));
+    return Promise.reject(new PaxmeshError('precondition-failed', 'another change came first'));
+  });
+  const removal = group.members.remove('c', { force: true, timeoutMs: 5000 });
+  await assert.rejects(servers.cluster.result(removal), { code: 'overloaded', outcome: 'committed' });
 });

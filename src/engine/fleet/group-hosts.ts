@@ -3,7 +3,7 @@
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
 import { type AddedGroup, MAIN } from '../../state/system/groups.js';
-import { PaxmeshError } from '../errors.js';
+import { PaxmeshError, partlyDone } from '../errors.js';
 import type { Group } from '../group/group.js';
 import type { WorkBudget } from '../loop/work-budget.js';
 import type { Clock } from '../ports.js';
@@ -106,7 +106,7 @@ export class GroupHosts {
     const voters = (members: readonly MemberView[]) =>
       String(members.flatMap(({ id, role }) => (role === 'voter' ? id : [])).sort());
     for (const until = clock.now() + timeoutMs / 2; ; await sleep(clock, POLL_MS)) {
-      const status = await this.status(name);
+      const status = await this.status(name).catch(partlyDone(`the move of the group ${name} has begun`));
       const hasMoved = status.gid !== null && voters(status.members) === voters(this.membersOf(name));
       if (hasMoved || clock.now() >= until) return status;
     }
