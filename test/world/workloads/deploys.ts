@@ -27,6 +27,8 @@ class Fleet {
   readonly #scene: Scene;
   /** When each node first started with an app or a later one, by `node app`. */
   readonly #since = new Map<string, number>();
+  /** How much each node had logged before it first got an app or a later one, by `node app`. */
+  readonly #loggedBefore = new Map<string, number>();
   readonly #versions = new Map<string, number>();
 
   constructor(scene: Scene) {
@@ -81,9 +83,18 @@ class Fleet {
     this.#scene.story.add('operator', `deploys app ${app} to ${node.id}`);
     this.apps.set(node.id, app);
     await node.kill();
+    for (let each = 1; each <= app; each++) {
+      if (!this.#loggedBefore.has(`${node.id} ${each}`)) this.#loggedBefore.set(`${node.id} ${each}`, node.log.length);
+    }
     await pause(this.#scene.random.below(3000));
     node.startIfStopped();
     await pause(this.#scene.random.below(3000));
+  }
+
+  /** Returns whether the node has installed a checkpoint since it got a newer app than its present one. */
+  hasInstalledSinceUpgrade({ id, log }: NodeProcess): boolean {
+    const start = this.#loggedBefore.get(`${id} ${(this.apps.get(id) ?? 1) + 1}`);
+    return start !== undefined && log.includes('"installed"', start);
   }
 }
 
@@ -135,7 +146,7 @@ export const deploys: Workload = Object.assign(
       await pause(15_000);
       for (const node of cluster.nodes) {
         // A full node gets a new checkpoint instead of the log, and then needs an empty store to go back: see change-a-machine.md.
-        const hasLostLog = story.includes(`node ${node.id} has a full disk`) && node.log.includes('"installed"');
+        const hasLostLog = story.includes(`node ${node.id} has a full disk`) && fleet.hasInstalledSinceUpgrade(node);
         const mayStop =
           (fleet.apps.get(node.id) ?? 1) < fleet.used || (hasLostLog && node.stderr.includes('with an empty store'));
         scene.check(node.isRunning || mayStop, `${node.id} does not start: ${node.stderr}`, 'operator');
