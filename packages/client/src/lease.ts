@@ -36,7 +36,7 @@ export interface LeaseTerms {
 const VALID_SHARE = 0.9;
 /** If the response took more than this share of the lifetime, the request has probably waited for the lock. */
 const PROMPT_SHARE = 0.1;
-/** In a lifetime. */
+/** Number of renewals per lifetime. */
 const RENEWALS = 3;
 /** Maximum number of attempts per lifetime if each of them fails immediately. */
 const RETRIES = 30;
