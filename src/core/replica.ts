@@ -236,7 +236,7 @@ export class Replica implements ProposerContext {
         this.#install(input, now, out);
         break;
       case 'relearn':
-        for (const entry of input.entries) this.#relearn(entry, now, out);
+        for (const entry of input.entries) this.#append(entry, now, out);
         break;
       case 'receiving-checkpoint':
         this.#lag.receivingCheckpoint(now);
@@ -353,9 +353,8 @@ export class Replica implements ProposerContext {
       if (instance > this.#open) break;
       const checksum = this.checksumWith(value);
       if (!this.#agrees(from, store, checksum, theirs, now, out)) return;
-      out.writes.push({ type: 'record', instance, ballot, chosen: true, checksum, value });
       this.#lag.learnedFrom(from);
-      this.#close(value, ballot, checksum, now, out);
+      this.#append({ instance, ballot, value, checksum }, now, out);
     }
     const hasLearned = this.#open > before;
     if (message.open > this.#open) {
@@ -370,8 +369,9 @@ export class Replica implements ProposerContext {
     }
   }
 
-  #relearn({ instance, ballot, value, checksum }: Entry, now: Millis, out: Effects): void {
-    invariant(instance === this.#open, 'no-gap', () => `instance ${instance} is learned again at ${this.#open}`);
+  /** Writes a chosen entry, which replaces any vote at its instance. */
+  #append({ instance, ballot, value, checksum }: Entry, now: Millis, out: Effects): void {
+    invariant(instance === this.#open, 'no-gap', () => `instance ${instance} is learned at ${this.#open}`);
     out.writes.push({ type: 'record', instance, ballot, chosen: true, checksum, value });
     this.#close(value, ballot, checksum, now, out);
   }
