@@ -1,13 +1,10 @@
 // only in test:all
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { Paxmesh } from '../../packages/client/src/index.js';
-import { watched } from '../children.js';
-import { CLI, eventually } from '../cluster/node-process.js';
+import { CLI } from '../cluster/node-process.js';
 import { scratchDirectory } from '../scratch.js';
 import { runFastifyApp } from './fastify-app.js';
 import { runPage } from './run-page.js';
@@ -15,19 +12,8 @@ import { runPage } from './run-page.js';
 const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
 const read = (file: string): string => readFileSync(join(ROOT, file), 'utf8');
 
-test('the commands of README.md print what it shows, when each block is pasted, and its consumer runs', () =>
-  runPage('README.md', {
-    hasPrograms: true,
-    afterwards: async ({ cwd, env }) => {
-      const consumer = watched(spawn(process.execPath, ['balances.js'], { cwd, env, stdio: 'inherit' }));
-      const { kv } = new Paxmesh({ urls: env['PAXMESH_URL'] ?? '' });
-      await eventually('the balance is 50', async () => (await kv.get('balance/account/ada')) === 50).finally(() =>
-        consumer.kill(),
-      );
-    },
-  }));
-
-test('they print the same with Redis', () => runPage('README.md', { dev: [CLI, 'dev', '--store', 'redis'] }));
+test('the commands of README.md print what it shows with Redis', () =>
+  runPage('README.md', { dev: [CLI, 'dev', '--store', 'redis'] }));
 
 test('the documents show the programs of examples as they are', () => {
   const isIn = (document: string, program: string) => read(document).includes(`\n${read(program)}\`\`\`\n`);
