@@ -1,4 +1,4 @@
-// Restarts of nodes whose checkpoint and log might not fit together.
+// Nodes whose state, checkpoint and stored log don't fit together, mostly because a write has failed.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
@@ -6,7 +6,8 @@ import { planRecovery } from '../../src/engine/offline/recover-group.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
 import { componentsOf } from '../sim/components.js';
-import { isReady, post } from './kept-log.js';
+import { count, counter } from '../sim/counter.js';
+import { isReady, KEPT, post, trimmed } from './kept-log.js';
 
 const submit = (cluster: Cluster, id: NodeId, text: string) =>
   cluster.group(id).proposals.submit({ machine: 'log', ...jsonDraft(text) });
@@ -18,8 +19,22 @@ async function restart(cluster: Cluster, id: NodeId): Promise<void> {
   await cluster.until(`${id} is ready`, () => isReady(cluster, id));
 }
 
+const timesLogged = (cluster: Cluster, event: string) => cluster.events.filter(({ name }) => name === event).length;
+
+/** Makes the write of the next entries that this node is sent fail, and drops all later ones. Resolves when its store is back. */
+async function loseTaughtEntries(cluster: Cluster, id: NodeId, start: () => unknown): Promise<void> {
+  cluster.isLost = ({ to, message }) => {
+    if (to !== id || message.type !== 'teach' || message.entries.length === 0) return false;
+    if (timesLogged(cluster, 'store-failed') > 0) return true;
+    cluster.failNextCommit(id, 'before');
+    return false;
+  };
+  await start();
+  await cluster.until('the store is back', () => timesLogged(cluster, 'store-back') > 0);
+}
+
 /** Returns a cluster in which one node has applied entries that its store lacks. In their place, it has a vote for another value. */
-async function withStateAheadOfLog() {
+async function withStateAheadOfLog(valueBytes = 10) {
   const cluster = await Cluster.start();
   const [id, other = ''] = [cluster.master, ...cluster.others];
   await post(cluster, 5, id);
@@ -29,15 +44,8 @@ async function withStateAheadOfLog() {
   cluster.kill(id);
   cluster.reconnect(id);
   const { instanceId } = await cluster.result(submit(cluster, other, 'acknowledged'));
-  await post(cluster, 10, other);
-  const hasLogged = (event: string) => cluster.events.some(({ name }) => name === event);
-  cluster.isLost = ({ to, message }) => {
-    if (to !== id || message.type !== 'teach' || message.entries.length === 0) return false;
-    if (!hasLogged('store-failed')) cluster.failNextCommit(id, 'before');
-    return hasLogged('store-failed');
-  };
-  await cluster.startNode(id);
-  await cluster.until('the store is back', () => hasLogged('store-back'));
+  await post(cluster, 10, other, valueBytes);
+  await loseTaughtEntries(cluster, id, () => cluster.startNode(id));
   assert.equal(cluster.disk(id).last, instanceId);
   assert.ok(cluster.group(id).log.applied > instanceId);
   return { cluster, id, instanceId };
@@ -59,6 +67,74 @@ test('a node can take a checkpoint after a failed write even if its store is too
   cluster.setSpace(id, { total: 2e6, free: 0 });
   const { instanceId } = await cluster.result(cluster.group(id).checkpoints.take());
   assert.equal(cluster.disk(id).last, instanceId);
+});
+
+test('a node refuses a checkpoint after a failed write if the entries that it lost do not fit', async () => {
+  const { cluster, id } = await withStateAheadOfLog(10_000);
+  cluster.setSpace(id, { total: 2e6, free: 50_000 });
+  await assert.rejects(cluster.result(cluster.group(id).checkpoints.take()), { code: 'catching-up' });
+});
+
+test('a node keeps its vote if it applies a change of members that its store has lost, and then restarts', async () => {
+  const machine = counter();
+  let starts = 0;
+  const cluster = await Cluster.start({ machines: (id) => [id === 'c' && starts++ === 0 ? machine : counter()] });
+  await cluster.run(1000);
+  cluster.mute('c');
+  // This halts c, so that it only applies the change after its store is back.
+  machine.fault = 'stone';
+  await cluster.result(cluster.group('a').proposals.submit(count('stone')));
+  await cluster.result(cluster.group('a').members.update('b', { url: 'http://elsewhere' }));
+  await loseTaughtEntries(cluster, 'c', () => cluster.reconnect('c'));
+  machine.fault = null;
+  await cluster.until('c has applied the change', () => cluster.group('c').log.applied > cluster.disk('c').last + 1);
+  await cluster.run(100);
+  await restart(cluster, 'c');
+});
+
+test('a node counts the right voters after two installations have failed, of which the second reached its disk', async () => {
+  const { cluster } = await trimmed();
+  const addVoter = async (id: NodeId) => {
+    const { members } = cluster.group('a');
+    await cluster.join(id);
+    await cluster.result(members.add({ id, url: `http://${id}` }));
+    await cluster.until(`${id} votes`, () => members.list().members.every(({ role }) => role === 'voter'));
+    await post(cluster, 1);
+    await cluster.run(100);
+  };
+  cluster.kill('c');
+  await cluster.run(70_000);
+  await addVoter('d');
+  await cluster.run(200_000);
+  await post(cluster, 2.5 * KEPT);
+  await cluster.run(100);
+  const older = await cluster.result(cluster.group('b').checkpoints.take());
+  await addVoter('e');
+  await cluster.result(cluster.group('a').checkpoints.take());
+  cluster.isLost = ({ from, to, message }) => {
+    const failures = timesLogged(cluster, 'store-failed');
+    if (to !== 'c') return false;
+    if (message.type === 'block' && failures < 2) cluster.failNextCommit('c', failures === 0 ? 'before' : 'after');
+    return message.type === 'checkpoint-offer' && from !== (failures === 0 ? 'a' : 'b');
+  };
+  await cluster.startNode('c');
+  await cluster.until('the store has come back twice', () => timesLogged(cluster, 'store-back') === 2);
+  assert.equal(cluster.disk('c').checkpoint, older.instanceId);
+  await cluster.run(5000);
+  assert.deepEqual(cluster.node('c').main.replica?.membership, cluster.node('a').main.replica?.membership);
+});
+
+test('the stored checkpoint stays intact if another one is requested during an installation', async () => {
+  const { cluster } = await trimmed({ saveMs: () => 5 });
+  cluster.kill('c');
+  await cluster.run(70_000);
+  await post(cluster, 2.5 * KEPT);
+  await cluster.startNode('c');
+  const { checkpoints, log } = cluster.group('c');
+  await cluster.until('c has the state, but has not stored it', () => log.applied > cluster.disk('c').last + KEPT);
+  await cluster.answers([checkpoints.take()]);
+  await cluster.run(1000);
+  assert.ok(cluster.disk('c').isIntact());
 });
 
 /** Returns a cluster in which c has replaced its damaged checkpoint with one that ends long before its log begins. */

@@ -300,6 +300,23 @@ const DRAWS = {
     const clients = stateClients(random);
     return { ...shortLog(base, random), ...clients, nodes: 3, isolateEveryMs: random.between(400, 1200) };
   },
+  // The state in memory gets ahead of the store again and again, while members change and nodes need checkpoints.
+  'state-ahead-of-store': (swarm, random) => ({
+    ...shortLog(changingMembers(quiet(swarm), random), random),
+    ...stateClients(random),
+    nodes: 3,
+    durationMs: random.between(3000, 5000),
+    blockFails: 0,
+    crashAtBlock: 0,
+    isolateEveryMs: random.between(1000, 2500),
+    heals: random.next() < 0.5,
+    keepInstances: 6 + random.below(10),
+    checkpointEveryMs: random.between(5, 200),
+    crashEveryMs: random.next() < 0.5 ? random.between(1000, 3000) : 0,
+    saveFailsBefore: random.between(0, 0.02),
+    namingFails: random.between(0.02, 0.4),
+    machineThrows: random.next() < 0.3 ? random.between(0.002, 0.03) : 0,
+  }),
   'only-commands': withOnly('commands'),
   'only-streams': withOnly('streams'),
   'throwing-machine': (swarm, random) => ({

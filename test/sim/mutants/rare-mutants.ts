@@ -464,6 +464,24 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node can take a checkpoint after a failed write even if its store is too full for new entries',
   ),
   scripted(
+    'lost entries are written again although they do not fit',
+    { 'lost-entries-must-fit': always },
+    'test/engine/checkpoint-and-log.test.ts',
+    'a node refuses a checkpoint after a failed write if the entries that it lost do not fit',
+  ),
+  scripted(
+    'the members are stored before the entry that changed them',
+    { 'variables-follow-the-log': instead('return true;') },
+    'test/engine/checkpoint-and-log.test.ts',
+    'a node keeps its vote if it applies a change of members that its store has lost, and then restarts',
+  ),
+  scripted(
+    'a checkpoint is taken while that of a peer is installed',
+    { 'one-checkpoint-at-a-time': skip },
+    'test/engine/checkpoint-and-log.test.ts',
+    'the stored checkpoint stays intact if another one is requested during an installation',
+  ),
+  scripted(
     'any checkpoint is taken for the state before the log',
     { 'log-continues-checkpoint': ['saved + 1', '0 && base === null'] },
     'test/engine/checkpoint-and-log.test.ts',

@@ -9,7 +9,7 @@ import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import type { SimClock } from '../../simulated/clock.js';
 import { simulatedOptions } from '../../simulated/store.js';
 import type { Plan } from '../plan.js';
-import type { SimDisk } from './disk.js';
+import { namesCheckpoint, type SimDisk } from './disk.js';
 
 const DISK_BYTES = 1e9;
 
@@ -92,7 +92,8 @@ class ProcessDisk extends MemoryDisk {
   }
 
   async #flush(write: () => Promise<void>, finish: () => void, batch: readonly GroupWrites[]): Promise<void> {
-    const { saveMs, crashBeforeSave, crashAfterSave, saveFailsBefore, saveFailsAfter } = this.#plan;
+    const { saveMs, crashBeforeSave, crashAfterSave, saveFailsBefore, saveFailsAfter, namingFails } = this.#plan;
+    const extra = batch.some(({ writes }) => writes.some(namesCheckpoint)) ? namingFails / 2 : 0;
     const isAwaited = batch.some(({ writes }) => writes.some(({ type }) => type !== 'begin'));
     this.#user.onFlush(() => {
       finish();
@@ -100,14 +101,14 @@ class ProcessDisk extends MemoryDisk {
     }, isAwaited);
     await this.#wait(saveMs * this.#random.between(0.5, 1.5));
     await this.#maybeCrash(crashBeforeSave);
-    if (this.#strikes(saveFailsBefore)) throw new Error('simulated: nothing was written');
+    if (this.#strikes(saveFailsBefore + extra)) throw new Error('simulated: nothing was written');
     this.#mustBeUsable();
     await write();
     this.#disk.apply(batch);
     this.#user.onFlushed();
     await this.#maybeCrash(crashAfterSave);
     if (this.#random.next() < 0.3) await this.#wait(saveMs * this.#random.next());
-    if (this.#strikes(saveFailsAfter)) throw new Error('simulated: everything was written');
+    if (this.#strikes(saveFailsAfter + extra)) throw new Error('simulated: everything was written');
   }
 
   /** Work beside the log, such as blocks of checkpoints. */

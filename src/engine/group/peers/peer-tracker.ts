@@ -14,8 +14,6 @@ import type { Message } from '../../../core/message.js';
 import type { PeerHello, Transport } from '../../ports.js';
 import type { MembersView } from '../../views.js';
 
-/** A replica that restarts below the applied instance needs the membership of that time. */
-const MEMBERSHIPS_KEPT = 64;
 const MEMBERS_UNKNOWN = 'this node is catching up and does not know the members yet';
 
 /** What this process knows about a node. */
@@ -41,11 +39,10 @@ export class PeerTracker {
   readonly #group: GroupId;
   /** Identity of this node's store. */
   readonly storeId: StoreId;
-  readonly #configured: Membership;
   readonly #transport: Transport;
   #current: Membership;
-  /** The newest memberships, oldest first. */
-  readonly #memberships: Membership[];
+  /** The membership that this node knew before the current one. A peer's checkpoint may have skipped others. */
+  previous: Membership;
   readonly #nodes = new Map<NodeId, KnownNode>();
   /** Why this node's store may have lost a vote, or null. */
   lostVote: string | null = null;
@@ -67,10 +64,9 @@ export class PeerTracker {
     this.self = self;
     this.#group = group;
     this.storeId = storeId;
-    this.#configured = configured;
     this.#transport = transport;
     this.#current = configured;
-    this.#memberships = [configured];
+    this.previous = configured;
   }
 
   /** The membership as applied on this node. */
@@ -105,14 +101,8 @@ export class PeerTracker {
 
   /** Called when a membership was applied. */
   changed(membership: Membership): void {
+    if (membership.version > this.#current.version) this.previous = this.#current;
     this.#current = membership;
-    this.#memberships.push(membership);
-    if (this.#memberships.length > MEMBERSHIPS_KEPT) this.#memberships.shift();
-  }
-
-  /** Returns the members that vote on this instance. */
-  deciding(instance: InstanceId): Membership {
-    return this.#memberships.findLast((membership) => membership.version < instance) ?? this.#configured;
   }
 
   #node(id: NodeId): KnownNode {
