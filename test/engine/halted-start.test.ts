@@ -1,6 +1,7 @@
 // A node whose machine throws has a log that is ahead of its state. Its replica takes the members from the log.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
 import { type Counter, count, counter } from '../sim/counter.js';
 
@@ -59,4 +60,20 @@ test('a halted node whose store fails continues with the members from its log', 
     'it goes on',
     () => cluster.group(sick).log.applied === cluster.group(cluster.master).log.applied,
   );
+});
+
+test('a node that is halted shows a key that only expires in the instance that it cannot apply', async () => {
+  const machine = counter();
+  const cluster = await Cluster.start({ machines: (id) => [id === 'c' ? machine : counter()] });
+  const put = { machine: 'kv', ...jsonDraft({ op: 'put', key: 'k', value: 1, ttlMs: 1000 }) };
+  await cluster.result(cluster.group('a').proposals.submit(put));
+  await cluster.run(100);
+  machine.fault = 'stone';
+  await cluster.run(1000);
+  await cluster.result(cluster.group('a').proposals.submit(count('stone')));
+  await cluster.until('c is halted', () => cluster.group('c').status().halted !== null);
+  const { answer } = await cluster.result(
+    cluster.group('c').machines.query('kv', { op: 'get', key: 'k' }, { read: 'local' }),
+  );
+  assert.notEqual(answer, null);
 });
