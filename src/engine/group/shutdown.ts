@@ -102,7 +102,7 @@ export class Shutdown {
   async #saveDigests(until: Millis): Promise<void> {
     const { clock, corruptionCheck, loop } = this.#group;
     const { stopped } = corruptionCheck;
-    if (stopped === null || loop.replica === null) return;
+    if (stopped === null || !loop.hasClosed(stopped.version)) return;
     let isSettled = false;
     const written = loop.writeDurably({ type: 'variable', name: STOPPED_VARIABLE, json: JSON.stringify(stopped) });
     void Promise.allSettled([written]).then(() => {

@@ -40,7 +40,7 @@ export class SystemChanges {
     this.#updateProtocol();
     if (!commands.some(({ machine }) => machine.startsWith('$'))) return;
     const { groupsChanged, loop, replicated } = this.#group;
-    if (replicated.membership.membership.version === instance) this.#updateMembers(instance);
+    if (replicated.membership.membership.version === instance) this.#updateMembers();
     if (commands.some(({ machine }) => machine === GROUPS)) groupsChanged();
     if (replicated.master.state?.renewal === instance) this.#updateMaster(instance);
     this.#updateLeaseMs();
@@ -49,7 +49,7 @@ export class SystemChanges {
 
   /** Called when a peer's checkpoint has replaced the state. */
   replaced(): void {
-    this.#updateMembers(null);
+    this.#updateMembers();
     this.#updateMaster(null);
     this.#updateLeaseMs();
     this.#updateProtocol();
@@ -86,21 +86,14 @@ export class SystemChanges {
     changes.masterChanged();
   }
 
-  /** Whether the log has the entry, as it might not after a store failure. A restart would take its variable for a sign of lost votes. */
-  #mayStore(instance: InstanceId | null): boolean {
-    return instance === null || instance < (this.#group.loop.replica?.open ?? 0);
-  }
-
-  /** `instance` is the one that changed the members, or null if a checkpoint did. */
-  #updateMembers(instance: InstanceId | null): void {
-    const { changes, clock, lease, loop, membersChanged, placement, replicated, reports, trace, tracker } = this.#group;
+  #updateMembers(): void {
+    const { changes, clock, lease, membersChanged, placement, replicated, reports, trace, tracker } = this.#group;
     const { membership } = replicated.membership;
     const { gid, version, members } = membership;
     reports.membersChanging(membership);
     tracker.changed(membership);
     if (placement !== null) lease.membersChanged(clock.now());
     this.quorumChanged();
-    if (this.#mayStore(instance)) loop.writeVariable('membership', membership);
     changes.membersChanged();
     membersChanged();
     trace({ name: 'members-changed', level: 'info', fields: { gid, version, count: members.length } });
@@ -114,7 +107,7 @@ export class SystemChanges {
     const { node, version } = state;
     const isRenewal = instance !== null && version !== instance && node !== null;
     lease.applied(state, clock.now(), tracker.rank);
-    if (this.#mayStore(instance)) loop.writeVariable('master', state, !isRenewal);
+    if (instance === null || loop.hasClosed(instance)) loop.writeVariable('master', state, !isRenewal);
     if (isRenewal) {
       this.checkMaster();
       return;

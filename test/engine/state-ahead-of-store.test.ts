@@ -92,6 +92,52 @@ test('a node keeps its vote if it applies a change of members that its store has
   await restart(cluster, 'c');
 });
 
+test('a node keeps its vote if it is stopped before it has the entries that its store has lost', async () => {
+  const cluster = await Cluster.start({ machines: () => [{ ...counter(), digest: () => 0 }] });
+  cluster.mute('c');
+  for (let each = 0; each < 3; each++) await cluster.result(cluster.group('a').proposals.submit(count('coin')));
+  await loseTaughtEntries(cluster, 'c', () => cluster.reconnect('c'));
+  await cluster.result(cluster.node('c').drain(1000));
+  await restart(cluster, 'c');
+});
+
+for (const what of ['an entry', 'a checkpoint'] as const) {
+  test(`the store gets the members after all if it failed to write ${what} with them`, async () => {
+    const { cluster } = await trimmed();
+    cluster.kill('c');
+    await cluster.result(cluster.group('a').members.update('b', { url: 'http://elsewhere' }));
+    if (what === 'a checkpoint') {
+      await cluster.run(100);
+      for (const id of ['a', 'b']) await cluster.result(cluster.group(id).checkpoints.take());
+      await cluster.wipe('c', 'stopped');
+    }
+    cluster.onSent = ({ to, message }) => {
+      const hasMembers = message.type === 'block' || (message.type === 'teach' && message.entries.length > 0);
+      if (to === 'c' && hasMembers && timesLogged(cluster, 'store-failed') === 0) cluster.failNextCommit('c', 'before');
+    };
+    await cluster.startNode('c');
+    await cluster.run(20_000);
+    assert.equal(timesLogged(cluster, 'store-failed'), 1);
+    assert.match(cluster.disk('c').variables.get('membership') ?? '', /elsewhere/);
+  });
+}
+
+test('a node asks for a restart if it needs the members in its checkpoint, but that is damaged', async () => {
+  const { cluster } = await trimmed();
+  cluster.damageCheckpoints('c');
+  cluster.mute('c');
+  await cluster.result(cluster.group('a').members.update('b', { url: 'http://elsewhere' }));
+  cluster.onSent = ({ to, message }) => {
+    if (to === 'c' && message.type === 'teach' && message.entries.length > 0) cluster.failNextCommit('c', 'before');
+  };
+  cluster.reconnect('c');
+  const advice = () => cluster.events.find(({ name }) => name === 'store-still-failing')?.fields['detail'];
+  await cluster.until('c cannot reopen its store', () => advice() !== undefined);
+  assert.match(String(advice()), /damaged; restart this node$/);
+  cluster.onSent = () => {};
+  await restart(cluster, 'c');
+});
+
 test('a node counts the right voters after two installations have failed, of which the second reached its disk', async () => {
   const { cluster } = await trimmed();
   const addVoter = async (id: NodeId) => {
