@@ -78,6 +78,17 @@ test('a voter cannot be removed while the log of another one differs', async (co
   await assert.rejects(cluster.result(cluster.group('a').members.remove('b')), { code: 'would-lose-quorum' });
 });
 
+test('a second replacement finishes even if the old member was made an observer after the first one began', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  const { members } = cluster.group('a');
+  await cluster.result(members.replace('c', { id: 'd', url: 'http://d' }));
+  await cluster.result(members.update('c', { role: 'observer' }));
+  await cluster.join('e');
+  await cluster.result(members.replace('c', { id: 'e', url: 'http://e' }));
+  const roles = () => String(members.list().members.map(({ id, role }) => `${id} ${role}`));
+  await cluster.until('e has replaced c', () => roles() === 'a voter,b voter,e voter');
+});
+
 test('a resize that cannot take a vote away says that the new number is committed', async () => {
   const cluster = await Cluster.start({ nodes: ['a', 'b', 'c', 'd', 'e'] });
   cluster.isLost = ({ message }) => message.type === 'read-index';
