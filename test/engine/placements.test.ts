@@ -336,7 +336,11 @@ test('a node whose store fails while it adds a group says that the group was add
 
 test('a node whose store fails while it removes a group says in time that the group was removed', async (context) => {
   const { cluster, node, names } = await withFailingStore(context);
-  await assert.rejects(cluster.result(node.groups.remove('old')), { code: 'proposal-timeout', outcome: 'committed' });
+  const timeoutMs = 2000;
+  const start = cluster.time.now;
+  const removal = node.groups.remove('old', { timeoutMs });
+  await assert.rejects(cluster.result(removal), { code: 'proposal-timeout', outcome: 'committed' });
+  assert.ok(cluster.time.now - start < timeoutMs, 'a client with the same timeout would have missed the outcome');
   assert.ok(!names().includes('old'));
 });
 
