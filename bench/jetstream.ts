@@ -1,6 +1,6 @@
 // Three servers of NATS with a JetStream stream that has three replicas.
 import type { ChildProcess } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { client, program } from './installed.js';
 import { freePorts, type Processes, until } from './process.js';
@@ -17,23 +17,42 @@ export interface JetStream {
 }
 
 const TIMEOUT_MS = 60_000;
+const CREATED_WITHIN_MS = 20_000;
+const STARTS_MAX = 3;
 const FETCHED_MAX = 2000;
 /** The cheapest kind of consumer. */
 const READER = { ack_policy: 'none', num_replicas: 1, mem_storage: true };
 
-/** By default, JetStream only syncs every two minutes. */
+class NoStreamError extends Error {}
+
+/**
+ * By default, JetStream only syncs every two minutes. A few new clusters in a hundred never accept a stream with three replicas
+ * (seen with NATS 2.10.27), so such a cluster is replaced.
+ */
 export async function startJetStream(processes: Processes, { syncsEachWrite = true } = {}): Promise<JetStream> {
+  for (let starts = 1; ; starts++) {
+    try {
+      return await startServers(processes, syncsEachWrite);
+    } catch (error) {
+      if (!(error instanceof NoStreamError) || starts === STARTS_MAX) throw error;
+      process.stderr.write(`${error.message}; starting new servers\n`);
+    }
+  }
+}
+
+async function startServers(processes: Processes, syncsEachWrite: boolean): Promise<JetStream> {
   program('nats-server');
   const { connect } = await client('@nats-io/transport-node');
   const { jetstream, jetstreamManager } = await client('@nats-io/jetstream');
+  const directory = mkdtempSync(join(processes.directory, 'nats-'));
   const ports = await freePorts(6);
   const routes = ports.slice(3).map((port) => `nats://127.0.0.1:${port}`);
   const children = [0, 1, 2].map((index) => {
-    const file = join(processes.directory, `nats-${index}.conf`);
+    const file = join(directory, `${index}.conf`);
     const settings = [
       `server_name: n${index}`,
       `listen: 127.0.0.1:${ports[index]}`,
-      `jetstream { store_dir: "${join(processes.directory, `nats-${index}`)}"${syncsEachWrite ? ', sync_interval: always' : ''} }`,
+      `jetstream { store_dir: "${join(directory, String(index))}"${syncsEachWrite ? ', sync_interval: always' : ''} }`,
       `cluster { name: bench, listen: "127.0.0.1:${ports[3 + index]}", routes: ${JSON.stringify(routes)} }`,
     ];
     writeFileSync(file, settings.join('\n'));
@@ -45,7 +64,15 @@ export async function startJetStream(processes: Processes, { syncsEachWrite = tr
       const { streams } = await jetstreamManager(await open(0), { timeout: 1000 });
       return streams.add({ name, subjects: [`${name}.*`], num_replicas: 3 });
     };
-    const { cluster } = await until(() => create().catch(() => null));
+    let refusal: unknown;
+    const tryToCreate = () =>
+      create().catch((error) => {
+        refusal = error;
+        return null;
+      });
+    const { cluster } = await until(tryToCreate, CREATED_WITHIN_MS).catch(() => {
+      throw new NoStreamError(`NATS did not create the stream ${name}: ${refusal}`);
+    });
     const leader = Number(cluster.leader.slice(1));
     const stream = jetstream(await open(leader), { timeout: TIMEOUT_MS });
     const manager = await stream.jetstreamManager();
@@ -80,5 +107,8 @@ export async function startJetStream(processes: Processes, { syncsEachWrite = tr
       },
     };
   };
-  return another('log');
+  return another('log').catch((error) => {
+    for (const child of children) child.kill('SIGKILL');
+    throw error;
+  });
 }
