@@ -4,7 +4,8 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 
-const PORTS_FROM = 10_000;
+/** Above 10080, which is the highest port that `fetch` and browsers refuse to use. */
+const PORTS_FROM = 10_100;
 const RANGES = 73;
 const RANGE_PORTS = 300;
 
