@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseOptions, print } from '../scripts/program.js';
+import { freePort } from '../test/free-port.js';
 import { Apps } from './apps.js';
 import { load } from './http-load.js';
-import { type Cluster, cpuMs, freePorts, loneNode, Processes, ROOT, spawnNode, startPaxmesh } from './process.js';
+import { type Cluster, cpuMs, loneNode, Processes, ROOT, spawnNode, startPaxmesh } from './process.js';
 import { buildRevision, defaultRevision, findRevision, NoRevision } from './revision.js';
 
 const USAGE = `usage: npm run bench -- [options]
@@ -127,7 +128,7 @@ async function commits(cluster: Cluster, connections: number, durationMs: number
 
 /** Starts a node with an empty store. */
 async function measureStart(root: string): Promise<{ start: number; memory: number }> {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
   const settings = loneNode(port, `embedded:${mkdtempSync(join(processes.directory, 'start-'))}`);
   const began = performance.now();

@@ -7,8 +7,9 @@ import { Session } from 'node:inspector/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { freePorts, Processes, ROOT, until } from '../bench/process.js';
+import { Processes, ROOT, until } from '../bench/process.js';
 import { parseOptions, print } from '../scripts/program.js';
+import { freePort } from '../test/free-port.js';
 
 const USAGE = `usage: node dist/bench/count-calls.js [options]
 
@@ -44,7 +45,7 @@ async function report(): Promise<void> {
 async function count(): Promise<void> {
   const { list, root } = parseOptions(USAGE, { list: { type: 'boolean' }, root: { type: 'string', default: ROOT } });
   const processes = new Processes();
-  const urls = (await freePorts(IDS.length)).map((port) => `http://127.0.0.1:${port}`);
+  const urls = (await Promise.all(IDS.map(freePort))).map((port) => `http://127.0.0.1:${port}`);
   const servers = IDS.map((id, index) => {
     const env = {
       PAXMESH_NODE: id,

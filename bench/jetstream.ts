@@ -2,8 +2,9 @@
 import type { ChildProcess } from 'node:child_process';
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { freePort } from '../test/free-port.js';
 import { client, program } from './installed.js';
-import { freePorts, type Processes, until } from './process.js';
+import { type Processes, until } from './process.js';
 
 export interface JetStream {
   readonly children: readonly ChildProcess[];
@@ -45,7 +46,7 @@ async function startServers(processes: Processes, syncsEachWrite: boolean): Prom
   const { connect } = await client('@nats-io/transport-node');
   const { jetstream, jetstreamManager } = await client('@nats-io/jetstream');
   const directory = mkdtempSync(join(processes.directory, 'nats-'));
-  const ports = await freePorts(6);
+  const ports = await Promise.all(Array.from({ length: 6 }, freePort));
   const routes = ports.slice(3).map((port) => `nats://127.0.0.1:${port}`);
   const children = [0, 1, 2].map((index) => {
     const file = join(directory, `${index}.conf`);

@@ -7,9 +7,10 @@ import type { CheckpointView, GroupStatus } from '../src/engine/views.js';
 import { segmentNumbers } from '../src/store/segments/recovery.js';
 import { paxmesh } from '../test/cluster/command.js';
 import { NodeProcess, pause } from '../test/cluster/node-process.js';
+import { freePort } from '../test/free-port.js';
 import { count, median, ms, quantile, table } from './figures.js';
 import { INSTANCES_PER_STREAM, streamName, valuesOf, writeOldStore } from './old-store.js';
-import { cpuMs, freePorts, Processes } from './process.js';
+import { cpuMs, Processes } from './process.js';
 
 const USAGE = `usage: npm run bench:old-age -- [options]
 
@@ -44,7 +45,7 @@ if (streams < 5000) fail('--streams must be at least 5000, or there are too few 
 const processes = new Processes();
 const storeOf = (id: string) => join(processes.directory, id);
 const backup = join(processes.directory, 'backup');
-const ports = await freePorts(3);
+const ports = await Promise.all(Array.from({ length: 3 }, freePort));
 const old = nodeOf('a');
 const added = nodeOf('b', `--seeds=${old.url}`);
 const restored = nodeOf('c');

@@ -12,7 +12,8 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import { Redis } from 'ioredis';
 import { paxmesh } from 'paxmesh';
 import { print } from '../scripts/program.js';
-import { cpuMs, freePorts, Processes, startRedis } from './process.js';
+import { freePort } from '../test/free-port.js';
+import { cpuMs, Processes, startRedis } from './process.js';
 
 const MEASURED_S = 30;
 /** Node.js has compiled most of the code by then. */
@@ -87,7 +88,7 @@ async function startShop(
   storeOf: (id: string) => string,
   servers: readonly ChildProcess[] = [],
 ): Promise<Shop> {
-  const ports = await freePorts(IDS.length);
+  const ports = await Promise.all(IDS.map(freePort));
   const members = IDS.map((id, index) => `${id}=http://127.0.0.1:${ports[index]}`).join();
   const shops = IDS.map((id, index) => {
     const child = fork(fileURLToPath(import.meta.url), [name, storeOf(id), id, members, String(ports[index])]);

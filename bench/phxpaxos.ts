@@ -9,8 +9,9 @@ import { basename, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { fail, print } from '../scripts/program.js';
+import { freePort } from '../test/free-port.js';
 import { cellsOf, count, ROUND_COLUMNS, type Round, table } from './figures.js';
-import { cpuMs, freePorts, Processes, ROOT } from './process.js';
+import { cpuMs, Processes, ROOT } from './process.js';
 
 const { positionals, values } = parseArgs({ allowPositionals: true, options: { callers: { type: 'string' } } });
 const [program, rounds = '3', seconds = '10', ...checkouts] = positionals;
@@ -118,7 +119,7 @@ async function printWaits(ours: Build): Promise<void> {
 }
 
 async function original(path: string): Promise<Contestant> {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const directory = join(processes.directory, 'phxpaxos');
   mkdirSync(directory);
   const child = spawn(path, [directory, String(port)], { stdio: ['pipe', 'pipe', 'inherit'] });
@@ -141,7 +142,7 @@ async function original(path: string): Promise<Contestant> {
 }
 
 async function paxmesh(name: string, root: string): Promise<Build> {
-  const ports = (await freePorts(3)).join();
+  const ports = (await Promise.all(Array.from({ length: 3 }, freePort))).join();
   const file = join(root, 'dist/bench/phxpaxos-node.js');
   const directory = mkdtempSync(join(processes.directory, 'cluster-'));
   const children = [0, 1, 2].map((index) => fork(file, [String(index), ports, directory]));

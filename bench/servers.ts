@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { print } from '../scripts/program.js';
 import type { GroupStatus } from '../src/engine/views.js';
+import { freePort } from '../test/free-port.js';
 import { load } from './http-load.js';
-import { cpuMs, freePorts, Processes, ROOT, spawnNode, startPaxmesh, until } from './process.js';
+import { cpuMs, Processes, ROOT, spawnNode, startPaxmesh, until } from './process.js';
 
 const GROUPS = 12;
 const WARM_UP_MS = 10_000;
@@ -84,7 +85,7 @@ async function measure(urls: readonly URL[], children: readonly ChildProcess[], 
 async function start(processes: Processes, count: number): Promise<{ urls: URL[]; children: ChildProcess[] }> {
   const first = await startPaxmesh(processes, 'embedded');
   const [urls, children] = [[...first.urls], [...first.children]];
-  for (const port of await freePorts(count - urls.length)) {
+  for (const port of await Promise.all(Array.from({ length: count - urls.length }, freePort))) {
     const [id, url] = [`n${urls.length}`, new URL(`http://127.0.0.1:${port}`)];
     const settings = {
       PAXMESH_NODE: id,

@@ -5,8 +5,9 @@ import { Agent, type IncomingMessage, request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { print } from '../scripts/program.js';
+import { freePort } from '../test/free-port.js';
 import { median, ms, table } from './figures.js';
-import { cpuMs, freePorts, loneNode, Processes, ROOT, spawnNode, until } from './process.js';
+import { cpuMs, loneNode, Processes, ROOT, spawnNode, until } from './process.js';
 
 const STREAMS = 1000;
 const READS = 1000;
@@ -69,7 +70,7 @@ async function memory(): Promise<void> {
 }
 
 async function start(root: string) {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const child = spawnNode(processes, loneNode(port, `embedded:${join(processes.directory, String(port))}`), root);
   const call = async (method: string, path: string, body?: string, type = 'application/x-ndjson'): Promise<string> => {
     const headers = body === undefined ? {} : { 'content-type': type };

@@ -10,8 +10,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fail, parseCount, parseOptions, print } from '../scripts/program.js';
 import type { GroupStatus } from '../src/engine/views.js';
 import { BOOKMARK_MS } from '../src/http/limits.js';
+import { freePort } from '../test/free-port.js';
 import { count, median, table, withRange } from './figures.js';
-import { cliOf, cpuMs, freePorts, Processes, ROOT, spawnNode, until } from './process.js';
+import { cliOf, cpuMs, Processes, ROOT, spawnNode, until } from './process.js';
 import { type Build, type Log, REPLAYS_MAX, startBuild, startPeers } from './volume-logs.js';
 
 const USAGE = `usage: node dist/bench/volume.js [options]
@@ -157,7 +158,7 @@ async function move(processes: Processes): Promise<void> {
   ];
   const measure = async (build: Build) => {
     const megabytes = statSync(backupOf(build)).size / 1e6;
-    const [first = 0, second = 0] = await freePorts(2);
+    const [first, second] = [await freePort(), await freePort()];
     // A process that has ended only counts in the time of its parent, which is idle.
     const beforeRestore = cpuMs([process]);
     const restore = processes.start(process.execPath, [
