@@ -19,6 +19,27 @@ test('a group is removed only when its name is confirmed', async () => {
   assert.equal((await served.app.inject('/v1/groups/orders')).statusCode, 404);
 });
 
+test('a repeated removal does not remove a new group with the same name', async () => {
+  const { app } = served;
+  const keyed = (key: string) => ({ method: 'POST', headers: { 'idempotency-key': key } }) as const;
+  const add = (key: string) => app.inject({ ...keyed(key), url: '/v1/groups', payload: { name: 'shop' } });
+  const remove = async (key: string) => {
+    const answer = await app.inject({ ...keyed(key), method: 'DELETE', url: '/v1/groups/shop?confirm=shop' });
+    return [answer.statusCode, answer.json().outcome];
+  };
+  await add('add-1');
+  // Only one of the two commands finds the group, but both requests succeed.
+  for (const answer of await Promise.all([remove('remove-1'), remove('remove-2')]))
+    assert.deepEqual(answer, [200, undefined]);
+  assert.deepEqual(await remove('remove-1'), [404, 'unknown']);
+
+  const { gid } = (await add('add-2')).json();
+  for (const key of ['remove-1', 'remove-2']) assert.deepEqual(await remove(key), [404, 'committed']);
+  assert.deepEqual(await remove('add-2'), [422, 'none']);
+  assert.equal((await app.inject('/v1/groups/shop')).json().gid, gid);
+  assert.deepEqual(await remove('remove-3'), [200, undefined]);
+});
+
 test('a group needs a name that can be part of an address', async () => {
   const add = (name: string) => served.app.inject({ method: 'POST', url: '/v1/groups', payload: { name } });
   assert.equal((await add('a/b')).statusCode, 400);
