@@ -50,8 +50,8 @@ export interface QueryContext {
 /** The caller gets command-rejected, with the reason as its message. */
 export interface Rejected {
   readonly rejected: string;
-  /** JSON for the member `facts` of the HTTP response. A client has it in `error.details`. */
-  readonly facts?: Readonly<Record<string, unknown>>;
+  /** JSON for the member `details` of the HTTP response. A client has it in `error.details`. */
+  readonly details?: Readonly<Record<string, unknown>>;
 }
 
 /** `result` goes to the caller as JSON, so use null instead of undefined. */

@@ -132,7 +132,7 @@ test('a wrong return value refuses the command, and the caller learns what is wr
     ['beforePropose', () => ({ encoding: 'utf8', bytes: 'text' }), 'and bytes'],
     ['beforePropose', () => ({ encoding: 'json', bytes }), 'are not JSON'],
     ['beforePropose', async () => ({ encoding: 'utf8', bytes }), 'not a promise'],
-    ['beforePropose', () => ({ rejected: 'no', facts: { left: 0n } }), 'failed on this command'],
+    ['beforePropose', () => ({ rejected: 'no', details: { left: 0n } }), 'failed on this command'],
     ['beforePropose', slow, 'the command needs more than 100 ms'],
     ['apply', async () => ({ result: 1 }), 'not a promise'],
     ['apply', () => undefined, 'must answer with { result }'],

@@ -56,7 +56,7 @@ export function randomContent(random: Random, timeMs: number, lastInstance: numb
         name: pick('l', 'm'),
         owner: pick('ada', 'bob', 'eve'),
         ttlMs: 1 + random.below(9000),
-        ...maybe('places', 2),
+        ...maybe('slots', 2),
         ...maybe('waiter', pick('w1', 'w2')),
       }),
       () => ({ op: 'renew', name: 'l', fence: fence(), ttlMs: 1000 }),

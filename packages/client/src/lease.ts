@@ -22,7 +22,7 @@ export interface Granted {
 interface LockTerms {
   /** The request that waits for a held lock. */
   readonly waiting: Request | undefined;
-  readonly places: number | undefined;
+  readonly slots: number | undefined;
   readonly failed: Command['failed'];
 }
 
@@ -72,11 +72,11 @@ export class Lease {
   }
 
   static async acquire(requests: Requests, terms: LeaseTerms, lock: Partial<LockTerms> = {}): Promise<Lease> {
-    const { waiting, places, failed } = lock;
+    const { waiting, slots, failed } = lock;
     // The lifetime starts with the first request, because that one may have acquired the lock.
     const since = new Stopwatch();
     const { holding, ttlMs, signal } = terms;
-    const value = { op: 'acquire', ...holding, ttlMs, places };
+    const value = { op: 'acquire', ...holding, ttlMs, slots };
     const undo = (late: Granted) => releaseLease(requests, grantedOf(holding, late), late.fence, requests.nodes.gid);
     const command = { machine: 'lock', value, undo, waiting, failed };
     const requested = { gid: requests.nodes.gid, skip: (ms: number) => since.skip(ms) };

@@ -73,7 +73,7 @@ export class Lock extends Operations implements AsyncDisposable {
 
 interface LockKind {
   /** The size of a semaphore, whose locks are `name/0`, `name/1` and so on. */
-  readonly places?: number;
+  readonly slots?: number;
   /** Only for `lead` and `once`, whose retries continue from one lock to the next. */
   readonly leader?: { readonly retries: Retries; readonly outlastsRefusals: boolean };
 }
@@ -83,7 +83,7 @@ export async function acquireLock(
   requests: Requests,
   name: string,
   options: LockOptions = {},
-  { places, leader }: LockKind = {},
+  { slots, leader }: LockKind = {},
 ): Promise<Lock> {
   checkName(name);
   checkOptions(options, OPTIONS);
@@ -98,9 +98,9 @@ export async function acquireLock(
   const waiter = randomText();
   // A leader first asks without waiting, because the answer proves that its address and its token are right.
   for (let requestMs = leader === undefined ? REQUEST_MS_MAX : 0; ; ) {
-    const waiting = waitingRequest(name, { owner, ttlMs, places, waiter }, Math.min(deadline.leftMs, requestMs));
+    const waiting = waitingRequest(name, { owner, ttlMs, slots, waiter }, Math.min(deadline.leftMs, requestMs));
     try {
-      const lease = await Lease.acquire(requests, terms, { waiting, places, failed });
+      const lease = await Lease.acquire(requests, terms, { waiting, slots, failed });
       retries.served();
       return new Lock(requests, lease);
     } catch (error) {

@@ -4,18 +4,18 @@ import type { Requests } from './requests.js';
 
 const SLOTS_MAX = 1000;
 
-/** Lets at most `places` callers run at a time, across all processes. Each slot is a lock: `name/0`, `name/1`, … */
+/** Lets at most `slots` callers run at a time, across all processes. Each slot is a lock: `name/0`, `name/1`, … */
 export class Semaphore {
   readonly #requests: Requests;
   readonly #name: string;
-  readonly #places: number;
+  readonly #slots: number;
 
-  constructor(requests: Requests, name: string, places: number) {
+  constructor(requests: Requests, name: string, slots: number) {
     checkName(name);
-    checkNumber('places', places, 1, SLOTS_MAX);
+    checkNumber('slots', slots, 1, SLOTS_MAX);
     this.#requests = requests;
     this.#name = name;
-    this.#places = places;
+    this.#slots = slots;
   }
 
   /** Waits for a slot, runs `run` in it, and returns its result. `slot.signal` fires if the slot is lost. */
@@ -36,6 +36,6 @@ export class Semaphore {
 
   /** Throws lock-held if no slot is free within `waitMs`. */
   acquire(options?: LockOptions): Promise<Lock> {
-    return acquireLock(this.#requests, this.#name, options, { places: this.#places });
+    return acquireLock(this.#requests, this.#name, options, { slots: this.#slots });
   }
 }

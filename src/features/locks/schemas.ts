@@ -21,7 +21,7 @@ export const Fence = Type.Integer({
 
 export const Lock = Type.Object(
   {
-    name: Type.Optional(Type.String({ description: 'With `places`: the lock that was acquired, such as `gpu/2`' })),
+    name: Type.Optional(Type.String({ description: 'With `slots`: the lock that was acquired, such as `gpu/2`' })),
     owner: Owner,
     fence: Fence,
     expiresInMs: Type.Integer({
@@ -66,7 +66,7 @@ export const LockOrder = Type.Object(
       description:
         'Identifies the waiter. After a wait, it keeps its position in line for ten seconds, so that its next request can continue there. Default: `owner`',
     }),
-    places: Type.Optional(
+    slots: Type.Optional(
       Type.Integer({
         minimum: 1,
         maximum: SLOTS_MAX,
@@ -80,11 +80,11 @@ export const LockOrder = Type.Object(
 export const LockRelease = Type.Object({ fence: Fence }, { $id: 'LockRelease', additionalProperties: false });
 
 /** Returns the command for the log. Throws invalid-request. */
-export function lockOrderJson(name: string, { owner, ttlMs, fence, places, waiter }: Static<typeof LockOrder>): string {
+export function lockOrderJson(name: string, { owner, ttlMs, fence, slots, waiter }: Static<typeof LockOrder>): string {
   const order = { name, owner, ttlMs };
-  if (fence === undefined) return JSON.stringify({ op: 'acquire', ...order, places, waiter });
+  if (fence === undefined) return JSON.stringify({ op: 'acquire', ...order, slots, waiter });
   if (waiter !== undefined) throw invalidRequest('a renewal waits for nothing, so it has no waiter');
-  if (places !== undefined) throw invalidRequest('a lock is renewed by its own name, without places');
+  if (slots !== undefined) throw invalidRequest('a lock is renewed by its own name, without slots');
   return JSON.stringify({ op: 'renew', ...order, fence });
 }
 

@@ -26,7 +26,7 @@ export const Problem = Type.Object(
     $id: 'Problem',
     additionalProperties: true,
     description:
-      'Other members depend on the code, such as `firstKept`. `facts` is what your own state machine adds to its refusal',
+      'Other members depend on the code, such as `firstKept`. `details` is what your own state machine adds to its refusal',
   },
 );
 

@@ -12,7 +12,7 @@ export const KIND = {
   read: 1,
   /** A short form of the result follows. The state completes it (TableState.resultOf). */
   brief: 2,
-  /** The position in REFUSAL_CODES, the reason and perhaps the facts follow. */
+  /** The position in REFUSAL_CODES, the reason and perhaps the details follow. */
   refused: 3,
   /** An earlier command has the same idempotency key, and its outcome is the answer. */
   repeated: 4,
@@ -24,9 +24,9 @@ export type Done = readonly [changes: readonly TableChanges[], kind: number, ...
 
 export function doneOf(changes: readonly TableChanges[], outcome: FinalOutcome): Done {
   if (!outcome.applied) {
-    const { code, reason, facts } = outcome;
+    const { code, reason, details } = outcome;
     const refused = [changes, KIND.refused, REFUSAL_CODES.indexOf(code), reason] as const;
-    return facts === undefined ? refused : [...refused, facts];
+    return details === undefined ? refused : [...refused, details];
   }
   const { result, isRead, isBrief } = outcome;
   const kind = isRead ? (isBrief ? KIND.briefRead : KIND.read) : isBrief ? KIND.brief : KIND.applied;
@@ -34,7 +34,7 @@ export function doneOf(changes: readonly TableChanges[], outcome: FinalOutcome):
 }
 
 /** Returns null for a repeated command. */
-export function outcomeOfDone([, kind, result, reason, facts]: Done): CommandOutcome | null {
+export function outcomeOfDone([, kind, result, reason, details]: Done): CommandOutcome | null {
   switch (kind) {
     case KIND.applied:
       return { applied: true, result };
@@ -51,7 +51,7 @@ export function outcomeOfDone([, kind, result, reason, facts]: Done): CommandOut
         'idempotency-replayed'
       >;
       const refused = { applied: false, code, reason: String(reason) } as const;
-      return facts === undefined ? refused : { ...refused, facts: facts as Readonly<Record<string, unknown>> };
+      return details === undefined ? refused : { ...refused, details: details as Readonly<Record<string, unknown>> };
     }
     default:
       return null;

@@ -204,8 +204,8 @@ function ownDraft({ encoding, bytes }: Draft): Draft {
 
 export function outcomeFrom(returned: unknown): Outcome {
   if (typeof returned !== 'object') throw new WrongReturn(`it returns ${shown(returned)}`);
-  const { result, rejected, facts } = Object(returned);
-  const copy = jsonCopyOf('result' in Object(returned) ? { result: result ?? null } : { rejected, facts });
+  const { result, rejected, details } = Object(returned);
+  const copy = jsonCopyOf('result' in Object(returned) ? { result: result ?? null } : { rejected, details });
   outcomeOf(returned as Applied);
   return copy as Outcome;
 }
