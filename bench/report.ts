@@ -89,11 +89,7 @@ These programs in \`bench/\` print their own tables. Start them with \`node dist
 
 | name | measures |
 |---|---|
-| \`peers\` | keys, locks and appends beside Redis, Postgres, etcd and ZooKeeper |
-| \`orders\` | the processor time of a shop with a few orders a second, on Paxmesh and on Redis |
-| \`streams\` | reading a stream that's scattered over a log of 1 GB, and the memory of a million streams |
 | \`distance\` | writes with a delay between the nodes |
-| \`servers\`, \`servers-simulated\` | messages and processor time with up to nine servers |
 | \`failover\` | the time without commits when the master dies or freezes |
 `;
 writeFileSync(join(ROOT, 'docs/benchmarks.md'), page);
