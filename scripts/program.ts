@@ -1,19 +1,29 @@
 // What the programs of this repository share: --help, and errors about options without a stack trace.
 import { spawnSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
+import { suggestion } from '../src/base/nearest-name.js';
 
 type Options = Record<string, { readonly type: 'string' | 'boolean'; readonly default?: string | boolean }>;
 
 type Values<T extends Options> = ReturnType<typeof parseArgs<{ options: T }>>['values'];
 
 /** The values of the command line's options. Prints `usage` and exits when the user asks for help. */
-export function parseOptions<const T extends Options>(usage: string, options: T): Values<T> {
-  if (process.argv.includes('--help')) {
+export function parseOptions<const T extends Options>(
+  usage: string,
+  options: T,
+  args: readonly string[] = process.argv.slice(2),
+): Values<T> {
+  if (args.includes('--help')) {
     print(usage);
     process.exit(0);
   }
+  const known = Object.keys(options).map((name) => `--${name}`);
+  for (const token of parseArgs({ args: [...args], options, strict: false, tokens: true }).tokens) {
+    if (token.kind === 'option' && !known.includes(token.rawName))
+      fail(`there is no option ${token.rawName}${suggestion(token.rawName, known)}; see --help`);
+  }
   try {
-    return parseArgs({ options }).values;
+    return parseArgs({ args: [...args], options }).values;
   } catch (error) {
     return fail(`${error instanceof Error ? error.message : error}; see --help`);
   }

@@ -12,7 +12,7 @@ import { runCheck, type Verdict } from './soak/run-check.js';
 
 const USAGE = `usage: npm run soak -- [--minutes N] [--seed N] [--only TEXT] [--without-porcupine] [--list]
 
-Runs both simulators with new seeds, every chaos program, the mutants, the explorer, the other versions of Redis, the everyday tests
+Runs both simulators with new seeds, every chaos scenario, the mutants, the explorer, the other versions of Redis, the everyday tests
 on a busy machine and the rehearsal of a release. Fails if one of them finds a violation, doesn't finish, or can't be run.
 Needs Linux, root, Go, micromamba, and the programs that ".ci/install --soak" installs.
 

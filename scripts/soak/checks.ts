@@ -21,7 +21,7 @@ export interface Settings {
   readonly usesPorcupine: boolean;
 }
 
-/** The time that a chaos program needs to start, to end its last round and to compare the results. */
+/** The time that a chaos scenario needs to start, to end its last round and to compare the results. */
 const OVERHEAD_MINUTES = 0.5;
 const SEARCH_MINUTES_MIN = 0.25;
 const SIM_SEEDS_PER_MINUTE = 220;
@@ -50,17 +50,19 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
     { name: 'release in Node.js 20, 22, 24', script: 'release:rehearse', args: ['--nodejs', '20,22,24'], minutes: 4 },
   ];
   if (usesPorcupine) {
-    const args = ['--plant-mistake', '--seed', String(seed), '--minutes', '5'];
+    const args = ['app', '--plant-mistake', '--seed', String(seed), '--minutes', '5'];
     fixed.push({ name: 'Porcupine, with a mistake', script: 'chaos', args, minutes: 1, failsWith: 'finds no order' });
   }
 
   const seeded = ['--seed', String(seed)];
-  const chaos = (name: string, script: string, args: readonly string[]) => (minutes: number) => ({
-    name,
-    script,
-    args: [...args, '--minutes', String(minutes)],
-    minutes: minutes + OVERHEAD_MINUTES,
-  });
+  const chaos =
+    (name: string, scenario: string, args: readonly string[] = []) =>
+    (minutes: number) => ({
+      name,
+      script: 'chaos',
+      args: [scenario, ...seeded, ...args, '--minutes', String(minutes)],
+      minutes: minutes + OVERHEAD_MINUTES,
+    });
   const simulation = (name: string, script: string, seedsPerMinute: number) => (minutes: number) => ({
     name,
     script,
@@ -70,24 +72,24 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
   const searches = [
     simulation('simulator', 'sim', SIM_SEEDS_PER_MINUTE),
     simulation('world', 'world', WORLD_SEEDS_PER_MINUTE),
-    chaos('app', 'chaos', [...seeded, ...checker]),
-    chaos('app on Redis', 'chaos', [...seeded, ...checker, '--store', 'redis']),
-    chaos('app on three machines', 'chaos', [...seeded, ...checker, '--namespaces']),
-    chaos('kept values', 'chaos:values', seeded),
-    chaos('kept values on Redis', 'chaos:values', [...seeded, '--store', 'redis']),
-    chaos('ledger', 'chaos:ledger', seeded),
-    chaos('ledger in a pool', 'chaos:ledger', [...seeded, '--pool']),
-    chaos('pool', 'chaos:pool', [...seeded, '--namespaces']),
-    chaos('deploys of a pool', 'chaos:pool', [...seeded, '--namespaces', '--only-deploys']),
-    chaos('many servers', 'chaos:servers', [...seeded, '--think-ms', '4000']),
-    chaos('full disks', 'chaos:full', seeded),
-    chaos('full Redis', 'chaos:full', [...seeded, '--store', 'redis']),
-    chaos('full memory', 'chaos:memory', []),
+    chaos('app', 'app', checker),
+    chaos('app on Redis', 'app', [...checker, '--store', 'redis']),
+    chaos('app on three machines', 'app', [...checker, '--namespaces']),
+    chaos('kept values', 'values'),
+    chaos('kept values on Redis', 'values', ['--store', 'redis']),
+    chaos('ledger', 'ledger'),
+    chaos('ledger in a pool', 'ledger', ['--pool']),
+    chaos('pool', 'pool', ['--namespaces']),
+    chaos('deploys of a pool', 'pool', ['--namespaces', '--only-deploys']),
+    chaos('many servers', 'servers', ['--think-ms', '4000']),
+    chaos('full disks', 'full'),
+    chaos('full Redis', 'full', ['--store', 'redis']),
+    chaos('full memory', 'memory'),
   ];
   const lifeMinutes = LIFE_MINUTES_MIN + Math.floor(LIFE_SHARE * Math.max(0, minutes - 60));
   const lives = [
-    chaos('long life', 'chaos:life', seeded)(lifeMinutes),
-    chaos('long life of a pool', 'chaos:life', [...seeded, '--pool'])(lifeMinutes),
+    chaos('long life', 'life')(lifeMinutes),
+    chaos('long life of a pool', 'life', ['--pool'])(lifeMinutes),
   ];
   const left = [...fixed, ...lives].reduce((rest, check) => rest - check.minutes, minutes);
   const share = Math.max(SEARCH_MINUTES_MIN, Math.floor((4 * left) / searches.length) / 4 - OVERHEAD_MINUTES);

@@ -1,29 +1,27 @@
-// Fills the memory of a cluster for some time, with `npm run chaos:memory`.
-import { parseCount, parseOptions, print } from '../../scripts/program.js';
+import type { Cluster } from '../cluster/cluster.js';
 import { fillMemory, recover, startSmall, stateSizes } from '../cluster/full-memory.js';
+import { scenario } from './scenario.js';
 
-const USAGE = `usage: npm run chaos:memory -- [--megabytes N] [--smallest N] [--minutes N]
-
-Six clients add keys, jobs, locks and commands of a state machine to three nodes as fast as they can, overwrite a large value, and send
-requests of many MB. No node may end. Then all nodes restart, everything is deleted, and writes must be taken again.
-
-  --megabytes  memory for the heap of each node (default 256)
-  --smallest   the same for the third one (default 256)
-  --minutes    (default 5)`;
-
-const options = parseOptions(USAGE, {
-  megabytes: { type: 'string', default: '256' },
-  smallest: { type: 'string', default: '256' },
-  minutes: { type: 'string', default: '5' },
+export const memory = scenario({
+  summary: 'fills the memory of three nodes',
+  description: `Six clients add to the state of three nodes as fast as they can, overwrite a large value, and send requests of many MB. No node
+may exit. Then all nodes restart, everything is deleted, and writes must be accepted again. The seed selects the smallest node.`,
+  defaults: { seed: 1, minutes: 5, megabytes: 256, smallest: 256 },
+  async run({ seed, minutes, megabytes, smallest }, run) {
+    const cluster = await startSmall([0, 1, 2].map((index) => (index === seed % 3 ? smallest : megabytes)));
+    run.use({ directories: [cluster.directory], close: () => cluster.close() });
+    run.fault('full memory');
+    run.count((await fillMemory(cluster, minutes * 60_000)).calls);
+    run.note('state before the deletes', await sizesIn(cluster));
+    run.fault('kill of all');
+    await recover(cluster);
+    run.note('state after the deletes', await sizesIn(cluster));
+  },
 });
-const megabytes = parseCount('megabytes', options.megabytes);
-const cluster = await startSmall([megabytes, megabytes, parseCount('smallest', options.smallest)]);
-try {
-  const { calls } = await fillMemory(cluster, Number(options.minutes) * 60_000);
-  print(JSON.stringify({ calls, state: await stateSizes(cluster) }));
-  await recover(cluster);
-  print(JSON.stringify({ state: await stateSizes(cluster) }));
-} finally {
-  await cluster.close();
+
+async function sizesIn(cluster: Cluster): Promise<string> {
+  const megabytes = (bytes: number) => Math.round(bytes / 2 ** 20);
+  return (await stateSizes(cluster))
+    .map(({ bytes, bytesMax }) => `${megabytes(bytes)} of ${megabytes(bytesMax)} MB`)
+    .join(', ');
 }
-process.exit();

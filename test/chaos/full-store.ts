@@ -1,124 +1,107 @@
-// Fills the stores of a cluster again and again, with `npm run chaos:full`.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fail, parseCount, parseOptions, print } from '../../scripts/program.js';
 import { Random } from '../../src/core/random.js';
 import { Cluster } from '../cluster/cluster.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
+import { type Run, scenario } from './scenario.js';
 import { smallStore } from './small-store.js';
 
-const USAGE = `usage: npm run chaos:full -- [--store embedded|redis] [--megabytes N] [--value-kb N] [--nodes N] [--minutes N] [--seed N]
-
-Gives each node a small store, writes keys until the cluster is full, kills a node, deletes most keys, and begins again.
-Between that it overwrites a few keys, which must never fill the store. Each key must have the value that was acknowledged last.
-
-  --store      embedded: a tmpfs for each node, which needs root; redis: a server with maxmemory (default embedded)
-  --megabytes  size of each store (default 100; 24 for redis)
-  --value-kb   largest value (default 100)
-  --nodes      (default 3)
-  --minutes    begins no new round after this time (default 5)`;
-
-const options = parseOptions(USAGE, {
-  store: { type: 'string', default: 'embedded' },
-  megabytes: { type: 'string' },
-  'value-kb': { type: 'string', default: '100' },
-  nodes: { type: 'string', default: '3' },
-  minutes: { type: 'string', default: '5' },
-  seed: { type: 'string', default: '1' },
-});
 /** A node that starts on a busy machine may take long. */
 const TIMEOUT_MS = 10 * 60_000;
-const isRedis = options.store === 'redis';
-if (!isRedis && options.store !== 'embedded') fail('--store must be embedded or redis');
-const megabytes = parseCount('megabytes', options.megabytes ?? (isRedis ? '24' : '100'));
-const valueBytesMax = parseCount('value-kb', options['value-kb']) * 1000;
-const random = new Random(parseCount('seed', options.seed));
-const until = performance.now() + Number(options.minutes) * 60_000;
 
-const directory = mkdtempSync(join(tmpdir(), 'paxmesh-full-'));
-const endings: (() => unknown)[] = [() => rmSync(directory, { recursive: true, force: true })];
-const stores = new Map<string, string>();
-for (const id of 'abcdefg'.slice(0, parseCount('nodes', options.nodes))) stores.set(id, await newStore(id));
+export const full = scenario({
+  summary: 'fills the stores of a cluster again and again',
+  description: `Gives each node a small store, writes keys until the cluster is full, kills a node, deletes most keys, and begins again. In between,
+it overwrites a few keys, which must never fill the store. Each key must have the value that was acknowledged last. A store is a
+tmpfs of 100 MB, which needs root, or a Redis server with a maxmemory of 24 MB.`,
+  defaults: { seed: 1, minutes: 5, store: 'embedded', servers: 3, megabytes: undefined, valueKb: 100 },
+  async run({ seed, store: kind, servers, megabytes = kind === 'redis' ? 24 : 100, valueKb }, run) {
+    const directory = mkdtempSync(join(tmpdir(), 'paxmesh-full-'));
+    run.use({ directories: [], close: () => rmSync(directory, { recursive: true, force: true }) });
+    const urls = new Map<string, string>();
+    for (const id of 'abcdefg'.slice(0, servers)) {
+      const store = await smallStore(kind, join(directory, id), megabytes);
+      run.use({ directories: [], close: () => store.close() });
+      urls.set(id, store.url);
+    }
+    const cluster = await Cluster.start({ nodes: urls.size, envOf: (id) => ({ PAXMESH_STORE: urls.get(id) ?? '' }) });
+    run.use({ directories: [cluster.directory], close: () => cluster.close() });
+    const trial = new Trial(run, cluster.nodes, new Random(seed), valueKb * 1000);
+    for (const _ of run.rounds()) await trial.round();
+  },
+});
 
-/** The acknowledged value of each key; several where the outcome of a write is unknown. null: no value. */
-const expected = new Map<string, Set<string | null>>();
-const figures = { rounds: 0, written: 0, refused: 0, longestRefusalMs: 0 };
-let cluster: Cluster | null = null;
-let status = 0;
-try {
-  cluster = await Cluster.start({ nodes: stores.size, envOf: (id) => ({ PAXMESH_STORE: stores.get(id) ?? '' }) });
-  do await round(cluster);
-  while (performance.now() < until);
-} catch (error) {
-  status = 1;
-  print(String(error instanceof Error ? error.stack : error));
-  for (const node of cluster?.nodes ?? []) print(`${node.id}: ${node.log.split('\n').slice(-4).join('\n')}`);
-}
-print(JSON.stringify({ store: options.store, megabytes, valueBytesMax, ...figures }));
-await cluster?.close();
-for (const end of endings.reverse()) await end();
-process.exit(status);
+class Trial {
+  readonly #run: Run;
+  readonly #nodes: readonly NodeProcess[];
+  readonly #random: Random;
+  readonly #valueBytesMax: number;
+  /** The acknowledged value of each key; several where the outcome of a write is unknown. null: no value. */
+  readonly #expected = new Map<string, Set<string | null>>();
+  #longestRefusalMs = 0;
 
-async function newStore(id: string): Promise<string> {
-  const store = await smallStore(isRedis ? 'redis' : 'embedded', join(directory, id), megabytes);
-  endings.push(() => store.close());
-  return store.url;
-}
-
-async function round({ nodes }: Cluster): Promise<void> {
-  const any = (): NodeProcess => nodes[random.below(nodes.length)] as NodeProcess;
-  const end = performance.now() + 60_000;
-  for (let key = 0, refusals = 0; refusals < 5 && performance.now() < end; key++) {
-    const isTaken = await put(any(), `fill/${key}`);
-    refusals = isTaken ? 0 : refusals + 1;
-    if (!isTaken) await pause(200);
+  constructor(run: Run, nodes: readonly NodeProcess[], random: Random, valueBytesMax: number) {
+    this.#run = run;
+    this.#nodes = nodes;
+    this.#random = random;
+    this.#valueBytesMax = valueBytesMax;
   }
-  print(`full after ${figures.written} writes`);
-  const killed = any();
-  await killed.kill();
-  killed.start();
-  await eventually('the killed node answers', () => answers(killed), TIMEOUT_MS);
-  for (const key of expected.keys()) {
-    if (random.below(10) > 0) await eventually(`${key} can be deleted`, () => write(any(), 'DELETE', key, null));
-  }
-  print('most keys are deleted');
-  // The state is small now, and so it stays.
-  for (let count = 0; count < 100; count++) {
-    const from = performance.now();
-    await eventually(
-      'there is space again',
-      async () => (await put(any(), `hot/${count % 3}`)) || pause(100).then(() => false),
-    );
-    figures.longestRefusalMs = Math.max(figures.longestRefusalMs, Math.round(performance.now() - from));
-  }
-  for (const node of nodes) for (const [key, values] of expected) await check(node, key, values);
-  figures.rounds++;
-  print(JSON.stringify(figures));
-}
 
-async function put(node: NodeProcess, key: string): Promise<boolean> {
-  const bytes = Math.max(1, Math.floor(valueBytesMax * random.next() ** 2));
-  return write(node, 'PUT', key, `${key} ${random.next()} `.padEnd(bytes, 'x'));
-}
-
-/** Returns whether the write was acknowledged. Only a full store may refuse it. */
-async function write(node: NodeProcess, method: 'PUT' | 'DELETE', key: string, value: string | null): Promise<boolean> {
-  const headers = { 'content-type': 'text/plain' };
-  const answer = await fetch(`${node.url}/v1/groups/main/kv/${key}`, { method, headers, body: value }).catch(
-    () => null,
-  );
-  const text = (await answer?.text().catch(() => null)) ?? '{"outcome":"unknown"}';
-  if (answer?.ok === true || answer?.status === 404) {
-    expected.set(key, new Set([value]));
-    figures.written++;
-    return true;
+  async round(): Promise<void> {
+    this.#run.fault('full stores');
+    const end = performance.now() + 60_000;
+    for (let key = 0, refusals = 0; refusals < 5 && performance.now() < end; key++) {
+      const isTaken = await this.#put(`fill/${key}`);
+      refusals = isTaken ? 0 : refusals + 1;
+      if (!isTaken) await pause(200);
+    }
+    const killed = this.#any;
+    this.#run.fault('kill', `kill of ${killed.id}`);
+    await killed.kill();
+    killed.start();
+    await eventually('the killed node answers', () => answers(killed), TIMEOUT_MS);
+    for (const key of this.#expected.keys()) {
+      if (this.#random.below(10) > 0) await eventually(`${key} can be deleted`, () => this.#write('DELETE', key, null));
+    }
+    // The state is small now, and so it stays.
+    for (let count = 0; count < 100; count++) {
+      const from = performance.now();
+      await eventually(
+        'there is space again',
+        async () => (await this.#put(`hot/${count % 3}`)) || pause(100).then(() => false),
+      );
+      this.#longestRefusalMs = Math.max(this.#longestRefusalMs, Math.round(performance.now() - from));
+    }
+    this.#run.note('longest wait for space', `${this.#longestRefusalMs} ms`);
+    for (const node of this.#nodes) for (const [key, values] of this.#expected) await check(node, key, values);
   }
-  figures.refused++;
-  const { outcome } = JSON.parse(text) as { outcome: string };
-  if (outcome !== 'none') expected.set(key, new Set(expected.get(key) ?? [null]).add(value));
-  return false;
+
+  get #any(): NodeProcess {
+    return this.#nodes[this.#random.below(this.#nodes.length)] as NodeProcess;
+  }
+
+  #put(key: string): Promise<boolean> {
+    const bytes = Math.max(1, Math.floor(this.#valueBytesMax * this.#random.next() ** 2));
+    return this.#write('PUT', key, `${key} ${this.#random.next()} `.padEnd(bytes, 'x'));
+  }
+
+  /** Returns whether the write was acknowledged. Only a full store may refuse it. */
+  async #write(method: 'PUT' | 'DELETE', key: string, value: string | null): Promise<boolean> {
+    const request = { method, headers: { 'content-type': 'text/plain' }, body: value };
+    const answer = await fetch(`${this.#any.url}/v1/groups/main/kv/${key}`, request).catch(() => null);
+    const text = (await answer?.text().catch(() => null)) ?? '{"outcome":"unknown"}';
+    if (answer?.ok === true || answer?.status === 404) {
+      this.#expected.set(key, new Set([value]));
+      this.#run.count({ acknowledged: 1 });
+      return true;
+    }
+    const { outcome } = JSON.parse(text) as { outcome: string };
+    this.#run.count({ [outcome === 'none' ? 'refused' : 'unknown']: 1 });
+    if (outcome !== 'none') this.#expected.set(key, new Set(this.#expected.get(key) ?? [null]).add(value));
+    return false;
+  }
 }
 
 async function check(node: NodeProcess, key: string, values: ReadonlySet<string | null>): Promise<void> {

@@ -1,29 +1,16 @@
-// Does everything to a cluster that has ever lost values of the log, with `npm run chaos:values`.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { inspect } from 'node:util';
-import { fail, parseCount, parseOptions, print } from '../../scripts/program.js';
 import { Random } from '../../src/core/random.js';
 import { accepted, membersAt, request } from '../cluster/admin-requests.js';
 import { Cluster } from '../cluster/cluster.js';
 import { paxmesh } from '../cluster/command.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
+import { scenario } from './scenario.js';
 import { type SmallStore, smallStore } from './small-store.js';
-import { STORE_KINDS } from './stores.js';
+import type { StoreKind } from './stores.js';
 import { ValueHistory, type ValueTotals } from './value-history.js';
-
-const USAGE = `usage: npm run chaos:values -- [--store embedded|redis] [--seed N] [--minutes N] [--think-ms N]
-
-Writes plain values and streams to two groups on three servers. One group trims its log all the time, and the other keeps all.
-Meanwhile servers are killed, get empty disks or are replaced one after the other, disks fill up, and the cluster is restored from
-a backup. After each round, every server must return every acknowledged value that the retention keeps.
-
-  --store      embedded: a tmpfs for each node, which needs root; redis: a server with maxmemory (default embedded)
-  --seed N     selects the faults of the first cluster; the next cluster takes the next seed (default 1)
-  --minutes N  begins no new round after this time, but runs at least one (default 10)
-  --think-ms N makes each client wait this long between its calls (default 50)`;
 
 const MEGABYTES = 128;
 const LOOK_MS = 200;
@@ -33,45 +20,69 @@ const ROUNDS_PER_CLUSTER = 12;
 const KEEP_INSTANCES = 400;
 /** Values that the trimmed group gets before the faults of a round. */
 const PROGRESS = 60;
+const FAULTS = ['kill', 'full disks', 'empty disks', 'new servers', 'restore'] as const;
 
-const options = parseOptions(USAGE, {
-  store: { type: 'string', default: 'embedded' },
-  seed: { type: 'string', default: '1' },
-  minutes: { type: 'string', default: '10' },
-  'think-ms': { type: 'string', default: '50' },
+type Fault = (typeof FAULTS)[number];
+
+export const values = scenario({
+  summary: 'does everything to a cluster that has ever lost values of the log',
+  description: `Writes plain values and streams to two groups on three servers. One group trims its log all the time, and the other keeps all.
+Meanwhile servers are killed, get empty disks or are replaced one after the other, disks fill up, and the cluster is restored from
+a backup. After each round, every server must return every acknowledged value that the retention keeps. A store is a tmpfs, which
+needs root, or a Redis server with maxmemory.`,
+  defaults: { seed: 1, minutes: 10, thinkMs: 50, store: 'embedded' },
+  async run({ store, thinkMs }, run) {
+    run.expectFaults(FAULTS);
+    await run.eachSeed(async (seed) => {
+      const trial = new Trial(seed, store, thinkMs);
+      run.use({
+        get directories() {
+          return trial.clusters.map(({ directory }) => directory);
+        },
+        async close() {
+          const { ofStreams, afterBackups, ...others } = trial.totals;
+          run.count({ ...others, 'in streams': ofStreams, 'newer than a restored backup': afterBackups });
+          await trial.close();
+        },
+      });
+      await trial.start();
+      for (const _ of run.rounds(ROUNDS_PER_CLUSTER)) {
+        const fault = trial.drawFault();
+        run.fault(fault);
+        await trial.round(fault);
+      }
+    });
+  },
 });
-const kind = STORE_KINDS.find((each) => each === options.store) ?? fail('--store must be embedded or redis');
-const thinkMs = parseCount('think-ms', options['think-ms']);
-const startedAt = performance.now();
-const until = startedAt + Number(options.minutes) * 60_000;
-
-const totals: ValueTotals = {
-  acknowledged: 0,
-  ofStreams: 0,
-  compared: 0,
-  afterBackups: 0,
-  refused: 0,
-  unknown: 0,
-  read: 0,
-};
-const rounds = { kill: 0, 'full disks': 0, 'empty disks': 0, 'new servers': 0, restore: 0 };
-type Fault = keyof typeof rounds;
 
 class Trial {
   readonly directory = mkdtempSync(join(tmpdir(), 'paxmesh-values-'));
   /** The present one first. */
   readonly clusters: Cluster[] = [];
+  readonly totals: ValueTotals = {
+    acknowledged: 0,
+    ofStreams: 0,
+    compared: 0,
+    afterBackups: 0,
+    refused: 0,
+    unknown: 0,
+    read: 0,
+  };
+  readonly #storeKind: StoreKind;
+  readonly #thinkMs: number;
   readonly #random: Random;
   readonly #histories: readonly [trimmed: ValueHistory, whole: ValueHistory];
   readonly #stores = new Map<string, SmallStore>();
   #count = 0;
 
-  constructor(seed: number) {
+  constructor(seed: number, storeKind: StoreKind, thinkMs: number) {
+    this.#storeKind = storeKind;
+    this.#thinkMs = thinkMs;
     this.#random = new Random(seed);
     const ofClients = new Random(seed);
     this.#histories = [
-      new ValueHistory('main', KEEP_INSTANCES, 40_000, ofClients, totals),
-      new ValueHistory('archive', Number.POSITIVE_INFINITY, 400, ofClients, totals),
+      new ValueHistory('main', KEEP_INSTANCES, 40_000, ofClients, this.totals),
+      new ValueHistory('archive', Number.POSITIVE_INFINITY, 400, ofClients, this.totals),
     ];
   }
 
@@ -91,8 +102,7 @@ class Trial {
   }
 
   drawFault(): Fault {
-    const faults = Object.keys(rounds) as Fault[];
-    return faults[this.#random.below(faults.length)] as Fault;
+    return FAULTS[this.#random.below(FAULTS.length)] as Fault;
   }
 
   async round(fault: Fault): Promise<void> {
@@ -116,9 +126,7 @@ class Trial {
     for (const { id, log } of this.#cluster.nodes) assert.ok(!log.includes('values-lost'), `${id} has lost values`);
   }
 
-  /** With `keep`, the logs of the nodes stay. */
-  async close(keep: boolean): Promise<void> {
-    if (keep) process.env['KEEP_CLUSTERS'] = 'yes';
+  async close(): Promise<void> {
     for (const cluster of this.clusters) await cluster.close();
     for (const store of this.#stores.values()) await store.close();
     rmSync(this.directory, { recursive: true, force: true });
@@ -130,7 +138,7 @@ class Trial {
       for (let turn = 0; isRunning; turn++) {
         const { urls } = this.#cluster;
         await call(urls[turn % urls.length] ?? '');
-        await pause(thinkMs);
+        await pause(this.#thinkMs);
       }
     };
     const [trimmed, whole] = this.#histories;
@@ -237,7 +245,7 @@ class Trial {
   }
 
   async #newStore(id: string): Promise<SmallStore> {
-    const store = await smallStore(kind, join(this.directory, `${id}-${this.#count++}`), MEGABYTES);
+    const store = await smallStore(this.#storeKind, join(this.directory, `${id}-${this.#count++}`), MEGABYTES);
     this.#stores.set(id, store);
     return store;
   }
@@ -260,24 +268,3 @@ async function untilReady(nodes: readonly NodeProcess[]): Promise<void> {
 async function isListening({ url }: NodeProcess): Promise<boolean> {
   return (await fetch(`${url}/livez`).catch(() => null))?.ok === true;
 }
-
-let violations = 0;
-for (let seed = parseCount('seed', options.seed); violations === 0 && performance.now() < until; seed++) {
-  const trial = new Trial(seed);
-  try {
-    await trial.start();
-    for (let round = 1; round === 1 || (round <= ROUNDS_PER_CLUSTER && performance.now() < until); round++) {
-      const fault = trial.drawFault();
-      print(`seed ${seed}, round ${round}: ${fault}`);
-      await trial.round(fault);
-      rounds[fault]++;
-    }
-  } catch (error) {
-    violations++;
-    print(`VIOLATION: ${inspect(error)}\nthe logs of the nodes are in ${trial.clusters[0]?.directory}`);
-  }
-  await trial.close(violations > 0);
-}
-const minutes = Number(((performance.now() - startedAt) / 60_000).toFixed(1));
-print(JSON.stringify({ store: kind, minutes, rounds, ...totals, violations }));
-process.exit(violations === 0 ? 0 : 1);

@@ -176,10 +176,9 @@ export class Trial {
     this.operations = history.operations.length;
   }
 
-  /** Ends all processes. With `keep`, the stores, the nodes' logs and the outcomes of all calls stay. */
+  /** Ends all processes. With `keep`, the stores and the outcomes of all calls stay. */
   async close(keep: boolean): Promise<void> {
     if (keep) {
-      process.env['KEEP_CLUSTERS'] = 'yes';
       const loads = this.#loads.map(({ calls }) => calls);
       writeFileSync(join(this.directory, 'history.json'), JSON.stringify({ loads, numbers: this.#numbers }));
     }

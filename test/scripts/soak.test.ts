@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { checksOf } from '../../scripts/soak/checks.js';
 import { type RunOptions, runCheck } from '../../scripts/soak/run-check.js';
+import { SCENARIOS } from '../chaos/scenarios.js';
 import { isRunning } from '../children.js';
 import { scratchDirectory } from '../scratch.js';
 import { until } from '../until.js';
@@ -13,16 +14,18 @@ const run = (code: string, options: Partial<RunOptions> = {}) =>
   runCheck([process.execPath, '-e', code], { log, limitMs: 600_000, ...options });
 const checksIn = (minutes: number) => checksOf({ minutes, seed: 1, usesPorcupine: true });
 
-test('even the shortest soak runs every simulator, mutant runner and chaos program', () => {
+test('even the shortest soak runs every simulator, mutant runner and chaos scenario', () => {
   const { scripts } = JSON.parse(readFileSync(new URL(import.meta.resolve('#package.json')), 'utf8'));
   const searches = Object.keys(scripts).filter((name) => / dist\/test\//.test(scripts[name]));
   const used = checksIn(0).map(({ script }) => script);
-  assert.ok(searches.includes('chaos:values'));
+  assert.ok(searches.includes('chaos'));
   assert.deepEqual(
     searches.filter((name) => !used.includes(name)),
     [],
   );
   for (const name of used) assert.ok(name in scripts, name);
+  const scenarios = checksIn(0).flatMap(({ script, args }) => (script === 'chaos' ? args.slice(0, 1) : []));
+  assert.deepEqual(new Set(scenarios), new Set(SCENARIOS.keys()));
 });
 
 test('the checks fill the time that was asked for', () => {

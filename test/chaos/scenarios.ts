@@ -1,0 +1,13 @@
+import { app } from './app.js';
+import { memory } from './full-memory.js';
+import { full } from './full-store.js';
+import { values } from './kept-values.js';
+import { ledger } from './ledger.js';
+import { life } from './life/life.js';
+import { servers } from './many-servers.js';
+import { pool } from './pool.js';
+import type { Scenario } from './scenario.js';
+
+export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
+  Object.entries({ app, values, ledger, pool, servers, full, memory, life }),
+);
