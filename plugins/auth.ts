@@ -6,6 +6,7 @@ import type { NodeApi } from '../src/engine/api.js';
 import { PaxmeshError } from '../src/engine/errors.js';
 import { KEY_COOKIE, KEY_TOKEN, type Token, type TokenRole } from '../src/http/access.js';
 import { passedOn } from '../src/http/passed-on.js';
+import { ANONYMOUS, SEES_ALL, type Viewer } from '../src/http/viewer.js';
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -44,6 +45,9 @@ const RANK: Readonly<Record<TokenRole, number>> = { read: 1, write: 2, admin: 3 
 interface TokenSource {
   readonly tokens: Pick<NodeApi['tokens'], 'find'>;
 }
+
+/** The parts of a request that can have a token. */
+type Credentials = Pick<FastifyRequest, 'headers'> & { readonly ws?: boolean };
 
 /** A token from the settings, or one that was created later. */
 interface Holder {
@@ -121,16 +125,11 @@ function roleRefusal(role: TokenRole, needed: TokenRole): PaxmeshError | null {
   return new PaxmeshError('forbidden', `this needs the role ${needed}, but the token has the role ${role}`);
 }
 
-/**
- * For a route that needs no token: returns whose groups the caller can see. Without a token, that is only `main`, because
- * other groups may have the names of tenants.
- */
-export function visibleGroups(request: FastifyRequest): (group: string) => boolean {
-  const { configuredTokens, node } = request.server;
-  if (configuredTokens.length === 0) return () => true;
-  if (authorizationOf(request) === undefined) return (group) => group === 'main';
-  const held = authorized(configuredTokens, node, request, 'read');
-  return (group) => held.group === null || held.group === group;
+/** For a route that needs no token: returns what the caller can see. A token that isn't known here counts as none. */
+export function viewerOf(tokens: readonly Token[], node: TokenSource | undefined, request: Credentials): Viewer {
+  if (tokens.length === 0) return SEES_ALL;
+  const held = holder(tokens, node, authorizationOf(request));
+  return held === null ? ANONYMOUS : { group: held.group, seesNames: true };
 }
 
 /** Throws forbidden if the token is limited to one group. */
@@ -147,7 +146,7 @@ function roleOf(request: FastifyRequest): TokenRole | 'open' {
  * Returns the caller's token as a header. A browser cannot set headers on a WebSocket, so it sends its token as a subprotocol next
  * to `paxmesh`. The dashboard of an app without tokens sends the name of a cookie in place of the secret that is in there.
  */
-export function authorizationOf({ ws, headers }: FastifyRequest): string | undefined {
+export function authorizationOf({ ws, headers }: Credentials): string | undefined {
   const [, token] = /(?:^|, *)paxmesh\.bearer\.([\w-]+)/.exec((ws && headers['sec-websocket-protocol']) || '') ?? [];
   const { authorization = token && `Bearer ${Buffer.from(token, 'base64url')}` } = headers;
   const [, secret] = KEY_IN_COOKIES.exec(headers.cookie ?? '') ?? [];
@@ -155,7 +154,7 @@ export function authorizationOf({ ws, headers }: FastifyRequest): string | undef
 }
 
 /** Compares the token with all tokens from the settings in constant time. */
-function holder(tokens: readonly Token[], node: TokenSource, header: string | undefined): Holder | null {
+function holder(tokens: readonly Token[], node: TokenSource | undefined, header: string | undefined): Holder | null {
   const [, presented] = /^bearer +([\x21-\x7e]+)$/i.exec(header ?? '') ?? [];
   if (presented === undefined) return null;
   const digest = createHash('sha256').update(presented).digest();
@@ -164,6 +163,6 @@ function holder(tokens: readonly Token[], node: TokenSource, header: string | un
     if (timingSafeEqual(token.digest, digest)) found = token;
   }
   if (found !== null) return { name: found.name, role: found.role, group: null, isConfigured: true };
-  const stored = node.tokens.find(digest.toString('hex'));
+  const stored = node?.tokens.find(digest.toString('hex'));
   return stored === undefined ? null : { ...stored, isConfigured: false };
 }

@@ -2,23 +2,27 @@
 // balancer would turn a lost majority, or a restart of the others, into a full outage.
 import { performance } from 'node:perf_hooks';
 import { clearInterval, setInterval } from 'node:timers';
+import type { FastifyRequest } from 'fastify';
 import fp from 'fastify-plugin';
 import { GONE_MS } from '../src/engine/limits.js';
 import type { ReadyCheck } from '../src/engine/views.js';
+import { type Readiness, readyAnswer } from '../src/http/viewer.js';
+import { viewerOf } from './auth.js';
 import { Incidents } from './incidents.js';
 
 declare module 'fastify' {
   interface FastifyInstance {
-    readiness: Readiness;
+    readiness: NodeReadiness;
   }
 }
 
-interface Readiness {
+interface NodeReadiness {
   readonly incidents: Pick<Incidents, 'expect'>;
   /** Adds a check that does not depend on a group. */
   add(check: () => ReadyCheck): void;
-  /** `failed` is the first check that makes this node unready. */
-  check(): { readonly checks: readonly ReadyCheck[]; readonly failed: ReadyCheck | undefined };
+  check(): Readiness;
+  /** Returns the answer of /readyz, with what the sender of the request can see. */
+  answerTo(request: FastifyRequest): ReturnType<typeof readyAnswer>;
 }
 
 /** Causes that lie with other nodes. */
@@ -30,7 +34,7 @@ export default fp(
     let hasServed = false;
     const startedAt = performance.now();
     const own: (() => ReadyCheck)[] = [];
-    const check: Readiness['check'] = () => {
+    const check: NodeReadiness['check'] = () => {
       const checks = [...app.node.ready(), ...own.map((look) => look())];
       // Until then, the other servers of a group may only be connecting.
       hasServed ||= (performance.now() - startedAt < GONE_MS ? checks : exceptStoppedGroups(checks)).every(
@@ -42,6 +46,7 @@ export default fp(
     app.decorate('readiness', {
       incidents,
       check,
+      answerTo: (request) => readyAnswer(check(), viewerOf(app.configuredTokens, app.node, request)),
       add: (look) => void own.push(look),
     });
     const timer = setInterval(() => incidents.look(check().checks, performance.now()), CHECK_MS);

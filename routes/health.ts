@@ -1,5 +1,5 @@
 // Health and metrics of this node. They need no token.
-import type { FastifyPluginAsync } from 'fastify';
+import type { FastifyPluginAsync, FastifyRequest } from 'fastify';
 import { joined } from '../src/http/bodies.js';
 import { operations } from '../src/http/operations.js';
 import { PaxmeshError } from '../src/http/schemas/problem.js';
@@ -9,12 +9,10 @@ const healthRoutes: FastifyPluginAsync = async (app) => {
   const on = operations(app, 'Node');
   const config = { role: 'open', anyHost: true, isEssential: true } as const;
   const live = async () => ({ live: true });
-  const ready = async () => {
-    const { checks, failed } = app.readiness.check();
-    if (failed === undefined) return { ready: true, checks };
-    const details = { ready: false, checks };
-    // Probes expect 503, whatever the status of the code is elsewhere.
-    throw new PaxmeshError(failed.code ?? 'catching-up', `${failed.name}: ${failed.detail}`, { details, status: 503 });
+  const ready = async (request: FastifyRequest) => {
+    const answer = app.readiness.answerTo(request);
+    if (answer instanceof PaxmeshError) throw answer;
+    return answer;
   };
 
   on('GET /livez', {
@@ -28,6 +26,8 @@ const healthRoutes: FastifyPluginAsync = async (app) => {
   on('GET /readyz', {
     id: 'ready',
     summary: 'Check that this node has been able to serve all its groups since its start',
+    description:
+      'Needs no token. In a cluster with tokens, only a token for all groups gets all details of the checks, and `*` replaces the name of each group that the caller cannot see.',
     config,
     answers: { 200: ['Ready', 'Ready'] },
     problems: [503],
@@ -43,7 +43,7 @@ const healthRoutes: FastifyPluginAsync = async (app) => {
     id: 'metrics',
     summary: 'Get metrics for Prometheus',
     description:
-      'Needs no token. In a cluster with tokens, a request without one only gets metrics of the node and the group `main`.',
+      'Needs no token. In a cluster with tokens, a request without one only gets metrics of the node and the group `main`, with maxima instead of the names of streams and consumers.',
     config,
     answers: { 200: ['Text exposition format', { 'text/plain': Type.String() }] },
     handler: async (request, reply) => {

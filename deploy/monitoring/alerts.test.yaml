@@ -284,6 +284,27 @@ tests:
               summary: Consumer emails in group events is 12m 0s behind.
               action: Check that a process runs it, and read its errors. Run paxmesh consumers --group events to see whether it needs a reset.
 
+  - name: the alerts about streams and consumers also fire for a scraper without a token, which gets no names
+    interval: 1m
+    input_series:
+      - { series: 'paxmesh_group_held_by{job="p", instance="a", group="main"}', values: 1x20 }
+      - { series: 'paxmesh_consumer_lag_seconds{job="p", instance="a", group="main"}', values: 0+60x20 }
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: PaxmeshStreamHoldsLog
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, group: main }
+            exp_annotations:
+              summary: A stream holds the log of group main beyond the limits of its retention, so the log will grow until the store is full.
+              action: Delete or truncate the stream with paxmesh streams delete. If you need its events, raise the limits and make sure that the stores have space.
+      - eval_time: 12m
+        alertname: PaxmeshConsumerLags
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, group: main }
+            exp_annotations:
+              summary: A consumer in group main is 12m 0s behind.
+              action: Check that a process runs it, and read its errors. Run paxmesh consumers --group main to see whether it needs a reset.
+
   - name: clients with wrong tokens raise an alert, and a single one among others does not
     interval: 15s
     input_series:

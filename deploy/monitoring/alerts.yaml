@@ -56,7 +56,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: Stream {{ $labels.stream }} holds the log of group {{ $labels.group }} beyond the limits of its retention, so the log will grow until the store is full.
+          summary: '{{ with $labels.stream }}Stream {{ . }}{{ else }}A stream{{ end }} holds the log of group {{ $labels.group }} beyond the limits of its retention, so the log will grow until the store is full.'
           action: Delete or truncate the stream with paxmesh streams delete. If you need its events, raise the limits and make sure that the stores have space.
       - alert: PaxmeshStateAlmostFull
         expr: paxmesh_state_bytes / paxmesh_state_bytes_max > 0.8
@@ -110,7 +110,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Consumer {{ $labels.consumer }} in group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.
+          summary: '{{ with $labels.consumer }}Consumer {{ . }}{{ else }}A consumer{{ end }} in group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.'
           action: Check that a process runs it, and read its errors. Run paxmesh consumers --group {{ $labels.group }} to see whether it needs a reset.
       - alert: PaxmeshQueueWaits
         expr: max by (job, group, queue) (paxmesh_jobs_oldest_seconds) > 600

@@ -1,4 +1,5 @@
-// Requests that other nodes have passed on to this one: see plugins/elsewhere.ts.
+// Requests that other nodes (plugins/elsewhere.ts) or other processes of a pool (src/node/pool) have passed on to this one.
+import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
 import { notSelf } from '../engine/fleet/group-hosts.js';
 import type { MasterView } from '../engine/views.js';
@@ -20,6 +21,14 @@ export interface PassedOn {
 
 /** By the connection of the request. */
 export const passedOn = new WeakMap<object, PassedOn>();
+
+/** Counts how often the processes of a pool have passed a request on. */
+export const HOPS_HEADER = 'paxmesh-hops';
+
+/** Returns whether the connection of this request isn't the client's. A client that forges the header only loses rights. */
+export function wasPassedOn({ socket, headers }: IncomingMessage): boolean {
+  return passedOn.has(socket) || headers[HOPS_HEADER] !== undefined;
+}
 
 /** Returns the master as the node sees it that the client has asked. */
 export function masterFor({ raw }: FastifyRequest, master: MasterView): MasterView {

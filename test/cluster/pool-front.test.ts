@@ -11,6 +11,7 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { WebSocket } from 'ws';
 import { freePorts } from '../free-port.js';
+import { answerTo, UPGRADE } from '../raw-path.js';
 import { post } from './load.js';
 import { CLI, cleanEnvironment, eventually } from './node-process.js';
 import { feedOf, poolOf } from './pool.js';
@@ -45,6 +46,44 @@ test('a process without a node keeps to tokens and their limits, and has metrics
     assert.match(metrics, line);
   const documented = readFileSync('docs/operations/without-disks.md', 'utf8').match(/paxmesh_\w+/g) ?? [];
   for (const name of [...documented, 'process_cpu_seconds_total']) assert.ok(metrics.includes(`# TYPE ${name} `), name);
+});
+
+test('a process without a node treats all spellings of a path alike, and never passes a peer on', async (t) => {
+  const pool = await poolOf(t, 1);
+  const [holder = assert.fail()] = await pool.start(1);
+  const [spare = assert.fail()] = await pool.start(1);
+  for (const path of ['/mesh', '/%6desh', '/mesh#', `${spare.url}/mesh`]) {
+    assert.equal((await answerTo(holder.url, path, UPGRADE))[0], 101, path);
+    assert.equal((await answerTo(spare.url, path, UPGRADE))[0], 503, path);
+  }
+  assert.notEqual((await answerTo(spare.url, '*mesh', UPGRADE))[0], 101);
+  assert.match((await answerTo(spare.url, '/%6detrics'))[1], /^paxmesh_pool_holder{node="a"} 0$/m);
+  assert.doesNotMatch((await answerTo(spare.url, '/%72eadyz'))[1], /main\/store/);
+  assert.equal((await answerTo(spare.url, '/pool/%72eport'))[0], 404);
+});
+
+test('the answers of a pool only name a tenant to a token that can see it', async (t) => {
+  const pool = await poolOf(t, 1);
+  const tokens = { PAXMESH_TOKENS: 'ops:admin:secret' };
+  const ops = { authorization: 'Bearer secret' };
+  const [holder = assert.fail()] = await pool.start(1, { ...(await pool.withMachine()), ...tokens });
+  const send = (path: string, body: string, headers: object) =>
+    fetch(`${holder.url}/v1/groups${path}`, { method: 'POST', body, headers: { ...ops, ...headers } });
+  assert.ok((await send('', '{"name":"secretcorp"}', JSON_BODY)).ok);
+  assert.ok((await send('/secretcorp/proposals', 'x', { 'paxmesh-machine': 'odd' })).ok);
+  // This process lacks the machine, so it can't take over, and its check says which group needs it.
+  const misfit = await pool.launch({ ...tokens, PAXMESH_TIMEOUT_MS: '100' });
+  const namesTenant = async (url: string, path: string, headers = {}) =>
+    (await answerTo(url, path, headers))[1].includes('secretcorp');
+  await eventually('the check fails', () => namesTenant(misfit.url, '/readyz', ops).catch(() => false));
+  assert.deepEqual(
+    [await namesTenant(holder.url, '/readyz', ops), await namesTenant(holder.url, '/readyz')],
+    [true, false],
+  );
+  assert.match((await answerTo(misfit.url, '/readyz'))[1], /^(?!.*secretcorp).*process\/settings/);
+  await holder.freeze();
+  await eventually('the process refuses requests itself', () => namesTenant(misfit.url, '/v1/groups/main', ops));
+  assert.equal(await namesTenant(misfit.url, '/v1/groups/main'), false);
 });
 
 test('feeds that are passed on end with a reason, and web pages can read why no node answers', async (t) => {

@@ -16,7 +16,9 @@ import { MemoryDisk, MemoryFiles } from '../../src/store/segments/memory-disk.js
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { freePort, freePorts } from '../free-port.js';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
+import { answerTo, UPGRADE } from '../raw-path.js';
 import { scratchDirectory } from '../scratch.js';
+import { CommitDisk, SimDisk } from '../sim/world/disk.js';
 import { until } from '../until.js';
 import { ALONE } from './hosts.js';
 import { Inventory } from './inventory.js';
@@ -52,6 +54,24 @@ test('the node answers its own paths, and the app all others', async () => {
   assert.equal(await read(`${url}/readyz`), '{"ready":true}');
   assert.equal((await fetch(`${url}/mesh`)).headers.get('paxmesh-node'), 'a');
   assert.equal(await node.kv.add('orders', 1), 1);
+});
+
+test('the node answers its own paths however they are spelled', async () => {
+  const { url } = await open((_request, response) => response.end('shop'), { tokens: 'ops:admin:hunter2' });
+  assert.deepEqual(await answerTo(url, '/%72eadyz'), [200, '{"ready":true}']);
+  assert.deepEqual(await answerTo(url, '/%6desh', UPGRADE), [101, '']);
+  assert.equal((await answerTo(url, `${url}/%70axmesh/v1/groups`))[0], 401);
+});
+
+test('with tokens, /readyz does not repeat what the store says, which can name groups', async () => {
+  const disk = new SimDisk('a');
+  const store = new SegmentStore(new CommitDisk(disk));
+  const { url, node } = await open(() => {}, { store, tokens: 'ops:admin:hunter2' });
+  await node.whenReady();
+  disk.unusable = 'no space for secretcorp';
+  await assert.rejects(node.kv.put('noticed', true, { timeoutMs: 100 }));
+  await until('the node has noticed', () => node.readiness().some(({ detail }) => detail.includes('secretcorp')));
+  assert.match(await read(`${url}/readyz`), /^(?!.*secretcorp).*"code":"store-unavailable"/);
 });
 
 test('with tokens, the HTTP API is served below the prefix', async () => {

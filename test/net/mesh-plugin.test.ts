@@ -7,10 +7,12 @@ import fp from 'fastify-plugin';
 import { type ClientOptions, WebSocket } from 'ws';
 import websocket from '../../plugins/websocket.js';
 import type { TraceEvent } from '../../src/engine/ports.js';
+import { HOPS_HEADER, passedOn } from '../../src/http/passed-on.js';
 import { BUFFER_BYTES } from '../../src/net/limits.js';
 import { Mesh } from '../../src/net/mesh.js';
 import meshPlugin from '../../src/node/http/mesh.js';
 import { ask, CAPABILITIES, Recorder } from '../../src/testing/conformance/transport.js';
+import { answerTo, UPGRADE } from '../raw-path.js';
 import { until } from '../until.js';
 import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY, STRANGER_CERTIFICATE, STRANGER_KEY } from './certificates.js';
 import { FRAME_BYTES_MAX } from './mesh-world.js';
@@ -102,6 +104,20 @@ describe('the mesh plugin', () => {
     const socket = new WebSocket(`${b.url.replace('https', 'wss')}/mesh`, options);
     assert.deepEqual(await closeOf(socket), NO_CERTIFICATE);
     assert.deepEqual(b.heard.events, []);
+  });
+
+  test('a request that a pool or another node has passed on is refused', async () => {
+    const { app, url } = await serve('b', false);
+    const isForbidden = async (path: string, headers = {}) =>
+      assert.match((await answerTo(url, path, { ...UPGRADE, ...headers })).join(), /^403,.*connect to a node directly/);
+    for (const path of ['/mesh', '/%6desh']) {
+      assert.deepEqual(await answerTo(url, path, UPGRADE), [101, '']);
+      await isForbidden(path, { [HOPS_HEADER]: '1' });
+      app.server.once('connection', (tunnel) =>
+        passedOn.set(tunnel, { caller: null, applied: 0, hops: 1, mayWrite: false }),
+      );
+      await isForbidden(path);
+    }
   });
 
   test('TLS works without certificates of clients', async () => {

@@ -25,9 +25,9 @@ export async function isReady(url: string): Promise<boolean> {
 }
 
 /** Returns null when the node is ready. */
-export async function whyUnready(url: string): Promise<string | null> {
+export async function whyUnready(url: string, token: string | null = null): Promise<string | null> {
   try {
-    const { ok, json } = await ask(`${url}/readyz`);
+    const { ok, json } = await ask(`${url}/readyz`, token);
     return ok ? null : String(json['detail']);
   } catch (error) {
     return `no answer (${messageOf(error)})`;

@@ -1,11 +1,13 @@
 // The WebSocket at /mesh, where peers connect. It needs no token, because the handshake proves the cluster secret. Where the
-// server asks for client certificates, a peer must have presented a valid one as well.
+// server asks for client certificates, a peer must have presented a valid one as well. A request that was passed on is refused,
+// because its connection has the certificate of the process that passed it on.
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import fp from 'fastify-plugin';
 import type { WebSocket } from 'ws';
 import { PaxmeshError } from '../../engine/errors.js';
+import { wasPassedOn } from '../../http/passed-on.js';
 
 export interface PeerSockets {
   /** The largest message that a peer may send. */
@@ -33,6 +35,9 @@ export default fp<MeshPluginOptions>(
       exposeHeadRoute: false,
       config: { role: 'open', isEssential: true, anyHost: hasSecret, messageBytesMax: mesh.frameBytesMax },
       schema: { hide: true },
+      onRequest: async ({ ws, raw }) => {
+        if (ws && wasPassedOn(raw)) throw new PaxmeshError('forbidden', 'peers must connect to a node directly');
+      },
       // A node that was given seeds reads the Paxmesh-Node header of this answer.
       handler: () => {
         throw new PaxmeshError('not-found', 'peers open this address as a WebSocket; nothing else is served here');

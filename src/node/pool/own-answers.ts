@@ -5,13 +5,14 @@ import { text } from 'node:stream/consumers';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { allowOrigins } from '../../../plugins/cors.js';
 import { PaxmeshError } from '../../engine/errors.js';
+import { wasPassedOn } from '../../http/passed-on.js';
 import { collect, type Metric, PROMETHEUS_TYPE, textOf } from '../../http/prometheus.js';
 import { PROBLEM_TYPE, problemJson } from '../../http/schemas/problem.js';
+import { type Readiness, readyAnswer, type Viewer } from '../../http/viewer.js';
 import { presentedCertificate } from '../http/mesh.js';
-import type { Readiness } from './pool-readiness.js';
 import { type Asking, REQUIREMENTS_PATH, type Requirements } from './preflight.js';
 import { PROOF_HEADER, type ProcessAddress } from './proofs.js';
-import { HOPS_HEADER, REPORT_PATH, type Report } from './upstream.js';
+import { REPORT_PATH, type Report } from './upstream.js';
 
 const WITHOUT_CORS = { config: { cors: false, isEssential: true } };
 
@@ -19,6 +20,7 @@ export interface OwnAnswersOptions {
   readonly origins: readonly string[];
   readonly metrics: readonly Metric[];
   readiness(): Readiness;
+  viewerOf(raw: IncomingMessage): Viewer;
   /** See Proofs.answer. */
   prove(challenge: string): string | null;
   report(): Report;
@@ -32,7 +34,8 @@ export class OwnAnswers {
   readonly #proved = new WeakSet<Socket>();
 
   /** `app` must not have routes yet. */
-  constructor(app: FastifyInstance, { origins, metrics, readiness, prove, report, requirements }: OwnAnswersOptions) {
+  constructor(app: FastifyInstance, options: OwnAnswersOptions) {
+    const { origins, metrics, readiness, viewerOf, prove, report, requirements } = options;
     this.#app = app;
     app.register(async (scope) => {
       await allowOrigins(scope, origins);
@@ -60,15 +63,13 @@ export class OwnAnswers {
       scope.get<{ Querystring: ProcessAddress }>(REQUIREMENTS_PATH, ({ query: { process, url }, socket }) =>
         requirements({ process, url, hasCertificate: presentedCertificate(socket) }),
       );
-      probe('/readyz', (_request, reply) => {
-        const { checks, failed } = readiness();
-        if (failed === undefined) return reply.send({ ready: true, checks });
-        const more = { details: { ready: false, checks }, status: 503 };
-        return refuse(reply, new PaxmeshError(failed.code ?? 'catching-up', `${failed.name}: ${failed.detail}`, more));
+      probe('/readyz', ({ raw }, reply) => {
+        const answer = readyAnswer(readiness(), viewerOf(raw));
+        return answer instanceof PaxmeshError ? refuse(reply, answer) : reply.send(answer);
       });
-      scope.get('/metrics', (_request, reply) => {
+      scope.get('/metrics', ({ raw }, reply) => {
         reply.type(PROMETHEUS_TYPE);
-        return text(textOf(metrics.map((metric) => collect(metric))));
+        return text(textOf(metrics.map((metric) => collect(metric, viewerOf(raw)))));
       });
     });
   }
@@ -79,11 +80,11 @@ export class OwnAnswers {
   }
 
   /** Returns whether this process answers the path itself, even if it has a node. */
-  has(path: string | null, { socket, headers }: IncomingMessage): boolean {
+  has(path: string | null, raw: IncomingMessage): boolean {
     if (path === '/livez' || path === '/readyz') return true;
     if (path !== REPORT_PATH && path !== REQUIREMENTS_PATH) return false;
     // The requests of clients arrive on the same connections when they are passed on.
-    return this.isProved(socket) && headers[HOPS_HEADER] === undefined;
+    return this.isProved(raw.socket) && !wasPassedOn(raw);
   }
 
   answer(raw: IncomingMessage, response: ServerResponse): void {

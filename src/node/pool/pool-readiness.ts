@@ -3,6 +3,7 @@
 import type { FastifyInstance } from 'fastify';
 import { PASSING } from '../../../plugins/readiness.js';
 import type { ReadyCheck } from '../../engine/views.js';
+import type { Readiness } from '../../http/viewer.js';
 import { MAIN } from '../../state/system/groups.js';
 import type { Pool } from './pool.js';
 import type { Preflight } from './preflight.js';
@@ -16,12 +17,6 @@ export interface Running {
   readonly app: FastifyInstance | null;
   readonly isOwnReady: boolean;
   readonly certificate: ReadyCheck | undefined;
-}
-
-export interface Readiness {
-  readonly checks: readonly ReadyCheck[];
-  /** The check that makes this process unready. */
-  readonly failed: ReadyCheck | undefined;
 }
 
 export class PoolReadiness {
