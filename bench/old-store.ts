@@ -1,7 +1,6 @@
 // Writes the store of a lone server as a busy year would leave it. It uses the real state and store, but skips consensus, and
 // flushes many instances together.
 
-import { FEATURES } from '../scripts/all-features.js';
 import { CHECKSUM_START } from '../src/core/checksum.js';
 import type { InstanceId } from '../src/core/ids.js';
 import { checkpointVariable, writeBlocks } from '../src/engine/group/log/checkpoint.js';
@@ -9,6 +8,7 @@ import { checksumOf } from '../src/engine/group/log/checksum.js';
 import type { StoreWrite } from '../src/engine/log-store.js';
 import { MEMBERSHIP_VARIABLE, variable } from '../src/engine/offline/new-cluster.js';
 import type { PeerAddress } from '../src/engine/ports.js';
+import { FEATURES } from '../src/features/index.js';
 import { MEMBERSHIP, packBatch } from '../src/state/format/batch.js';
 import type { Command } from '../src/state/format/command.js';
 import { LOG } from '../src/state/log.js';

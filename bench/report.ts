@@ -76,13 +76,6 @@ ${run('volume')}
 A restore and a copy move about 130 MB, and include the start of a process. The projection is a consumer with a \`batchSize\` of 999, which
 writes a key for each event while appends continue.
 
-## Jobs
-
-BullMQ with each of its backends. Redis and Postgres are single servers that sync each write. The brackets have the processor time for one
-job, in the app and in the servers.
-
-${run('jobs')}
-
 ## Other measurements
 
 These programs in \`bench/\` print their own tables. Start them with \`node dist/bench/NAME.js\`.

@@ -2,7 +2,7 @@
 import { PaxmeshError } from '@paxmesh/client';
 import { computed, effect, signal } from '@preact/signals';
 import type { ClusterNode, GroupReport, GroupStatus, MasterView, MemberView, RoundView } from '#engine/views.js';
-import { events, firstGroup, get, group, has, inGroup } from './server.js';
+import { events, firstGroup, get, group, inGroup } from './server.js';
 
 export type Role = 'read' | 'write' | 'admin';
 export type { ClusterNode, GroupReport, MemberView, RoundView };
@@ -63,15 +63,6 @@ effect(() => {
   );
   if ([...found].join('\n') !== groups.peek().join('\n')) groups.value = [...found];
 });
-
-const namesWithJobs = computed(() => {
-  const reports = has('job') ? (cluster.value?.nodes.flatMap((node) => node.groups) ?? []) : [];
-  const users = new Set(reports.flatMap((report) => (report.packages.includes('@paxmesh/jobs') ? report.group : [])));
-  return groups.value.filter((each) => users.has(each)).join('\n');
-});
-
-/** The groups that have used jobs, if this node has the package. It only changes together with them. */
-export const groupsWithJobs = computed(() => namesWithJobs.value.split('\n').filter(Boolean));
 
 /** Returns the groups whose contents can be read, so that one without nodes doesn't hide the others. */
 export function reachable(names: readonly string[]): readonly string[] {

@@ -10,7 +10,6 @@ export type Value = InstancePage['items'][number]['values'][number];
 /** A row that a command of a built-in machine has changed, with the members that are new. */
 interface Change {
   readonly table: string;
-  readonly queue?: string;
   readonly row: string;
   readonly removed?: true;
   readonly [member: string]: unknown;
@@ -19,9 +18,9 @@ interface Change {
 const PREVIEW_CHARS = 160;
 const NAMES_MAX = 3;
 /** Tables that only help the machines. */
-const HELPERS = ['numbers', 'package', 'counters', 'event', 'deleted-stream'];
+const HELPERS = ['numbers', 'deleted-stream'];
 /** Members that a renewal changes. */
-const RENEWED = ['table', 'queue', 'row', 'expiresAtMs', 'lockedUntil'];
+const RENEWED = ['table', 'row', 'expiresAtMs'];
 
 /** Returns what a command of a built-in machine has changed, or null for other values. */
 function changesIn({ machine, stream, value }: Value): readonly Change[] | null {
@@ -29,13 +28,13 @@ function changesIn({ machine, stream, value }: Value): readonly Change[] | null 
   const { changes } = (isOwn ? {} : Object(value)) as { readonly changes?: readonly Change[] };
   if (changes === undefined) return null;
   const rows = changes.filter(({ table }) => !HELPERS.includes(table));
-  // Adding a job also changes the counters of its queue, and a consumer's writes also save its position.
-  const others = rows.filter(({ table }) => table !== 'queue' && table !== 'consumer');
+  // A consumer's writes also save its position.
+  const others = rows.filter(({ table }) => table !== 'consumer');
   return others.length > 0 ? others : rows;
 }
 
-function isRenewal({ removed, work = {}, ...members }: Change): boolean {
-  const changed = Object.keys({ ...members, ...Object(work) });
+function isRenewal({ removed, ...members }: Change): boolean {
+  const changed = Object.keys(members);
   return removed !== true && changed.every((member) => RENEWED.includes(member));
 }
 
@@ -95,9 +94,7 @@ export function Preview({ value }: { readonly value: Value }) {
       </>
     );
   }
-  const names = new Set(
-    changes.map(({ queue, row }) => (queue === undefined ? row : `${queue.replace(/^bull:/, '')} ${row}`)),
-  );
+  const names = new Set(changes.map(({ row }) => row));
   return (
     <>
       <b>{[...names].slice(0, NAMES_MAX).join(', ')}</b>{' '}
@@ -115,8 +112,7 @@ function detailOf(change: Change): string {
     const verb = 'streamPrefix' in change || 'machines' in change ? 'created' : isSave(change) ? 'saved' : 'reset';
     return 'instance' in change ? `${verb} at instance ${count(Number(change['instance']))}` : verb;
   }
-  const { table: _, queue: __, row: ___, ...members } = change;
-  const main =
-    members['text'] ?? members['owner'] ?? members['data'] ?? members['value'] ?? members['state'] ?? members;
+  const { table: _, row: __, ...members } = change;
+  const main = members['text'] ?? members['owner'] ?? members;
   return typeof main === 'string' ? main : JSON.stringify(main);
 }

@@ -119,69 +119,6 @@ tests:
               summary: Two nodes had different data in group main, so one of them gave wrong answers.
               action: Search the logs of all nodes for state-differs, and fix the state machine that it names.
 
-  - name: a queue that is worked raises no alert, also when the master changes and some attempts fail
-    interval: 15s
-    input_series:
-      - { series: 'paxmesh_jobs{job="p", instance="a", group="main", queue="mail", state="failed"}', values: 0x120 }
-      - { series: 'paxmesh_jobs_oldest_seconds{job="p", instance="a", group="main", queue="mail"}', values: 5x60 500x60 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="mail", outcome="done"}', values: 0+10x120 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="mail", outcome="failed"}', values: 0+4x120 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="idle", outcome="done"}', values: 7x120 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="idle", outcome="failed"}', values: 9x90 10x4 11x26 }
-    alert_rule_test:
-      - { eval_time: 30m, alertname: PaxmeshQueueWaits }
-      - { eval_time: 30m, alertname: PaxmeshQueueFails }
-      - { eval_time: 30m, alertname: PaxmeshJobsFailed }
-
-  - name: a queue without workers, one whose attempts fail, and failed jobs each raise an alert
-    interval: 15s
-    input_series:
-      - { series: 'paxmesh_jobs{job="p", instance="a", group="main", queue="mail", state="failed"}', values: 0x4 12x120 }
-      - { series: 'paxmesh_jobs{job="p", instance="b", group="main", queue="mail", state="failed"}', values: 0x4 12x120 }
-      - { series: 'paxmesh_jobs_oldest_seconds{job="p", instance="a", group="main", queue="mail"}', values: 0+15x120 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="mail", outcome="done"}', values: 0+1x120 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="mail", outcome="failed"}', values: 0+6x120 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="mail", outcome="lost"}', values: 0+1x120 }
-    alert_rule_test:
-      - eval_time: 20m
-        alertname: PaxmeshQueueWaits
-        exp_alerts:
-          - exp_labels: { severity: warning, job: p, group: main, queue: mail }
-            exp_annotations:
-              summary: A job in queue mail has waited for 20m 0s.
-              action: Run paxmesh jobs list. Start more workers, resume the queue if it is paused, or fix the job that blocks its ordering key.
-      - eval_time: 25m
-        alertname: PaxmeshQueueFails
-        exp_alerts:
-          - exp_labels: { severity: warning, job: p, group: main, queue: mail }
-            exp_annotations:
-              summary: 75% of the attempts in queue mail are failing.
-              action: Read the reasons with paxmesh jobs list mail.
-      - { eval_time: 25m, alertname: PaxmeshQueueLoses }
-      - eval_time: 5m
-        alertname: PaxmeshJobsFailed
-        exp_alerts:
-          - exp_labels: { severity: warning, job: p, group: main, queue: mail }
-            exp_annotations:
-              summary: 12 jobs in queue mail have failed and will not be retried.
-              action: Fix the cause, then run paxmesh jobs retry mail.
-
-  - name: a queue whose workers die raises an alert about them, and none about failures
-    interval: 15s
-    input_series:
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="mail", outcome="done"}', values: 0+1x120 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="mail", outcome="failed"}', values: 0x120 }
-      - { series: 'paxmesh_job_attempts_total{job="p", instance="a", group="main", queue="mail", outcome="lost"}', values: 0+3x120 }
-    alert_rule_test:
-      - { eval_time: 25m, alertname: PaxmeshQueueFails }
-      - eval_time: 25m
-        alertname: PaxmeshQueueLoses
-        exp_alerts:
-          - exp_labels: { severity: warning, job: p, group: main, queue: mail }
-            exp_annotations:
-              summary: 75% of the attempts in queue mail are lost, because their workers stop before the end.
-              action: Find out why the workers crash, restart or block their event loop. Their logs say more than the jobs.
-
   - name: a busy processor raises an alert about the event loop, and none about the disk
     interval: 15s
     input_series:
@@ -229,7 +166,7 @@ tests:
           - exp_labels: { severity: warning, job: p, instance: a }
             exp_annotations:
               summary: The state fills 90% of its memory on a. At 100%, only deletes and a few other operations work.
-              action: Delete keys or jobs, or give all nodes more memory.
+              action: Delete keys or streams, or give all nodes more memory.
 
   - name: a store that is almost full raises an alert for each group that keeps values there
     interval: 15s

@@ -64,7 +64,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The state fills {{ $value | humanizePercentage }} of its memory on {{ $labels.instance }}. At 100%, only deletes and a few other operations work.
-          action: Delete keys or jobs, or give all nodes more memory.
+          action: Delete keys or streams, or give all nodes more memory.
       - alert: PaxmeshHalted
         expr: paxmesh_group_halted == 1
         labels: { severity: critical }
@@ -112,39 +112,6 @@ groups:
         annotations:
           summary: '{{ with $labels.consumer }}Consumer {{ . }}{{ else }}A consumer{{ end }} in group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.'
           action: Check that a process runs it, and read its errors. Run paxmesh consumers --group {{ $labels.group }} to see whether it needs a reset.
-      - alert: PaxmeshQueueWaits
-        expr: max by (job, group, queue) (paxmesh_jobs_oldest_seconds) > 600
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: A job in queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}.
-          action: Run paxmesh jobs list. Start more workers, resume the queue if it is paused, or fix the job that blocks its ordering key.
-      - alert: PaxmeshQueueFails
-        # A few failed attempts of one job must not wake anybody.
-        expr: >-
-          max by (job, group, queue) (increase(paxmesh_job_attempts_total{outcome="failed"}[15m]))
-          / (max by (job, group, queue) (sum without (outcome) (increase(paxmesh_job_attempts_total[15m]))) > 5) > 0.5
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: '{{ $value | humanizePercentage }} of the attempts in queue {{ $labels.queue }} are failing.'
-          action: Read the reasons with paxmesh jobs list {{ $labels.queue }}.
-      - alert: PaxmeshQueueLoses
-        expr: >-
-          max by (job, group, queue) (increase(paxmesh_job_attempts_total{outcome="lost"}[15m]))
-          / (max by (job, group, queue) (sum without (outcome) (increase(paxmesh_job_attempts_total[15m]))) > 5) > 0.2
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: '{{ $value | humanizePercentage }} of the attempts in queue {{ $labels.queue }} are lost, because their workers stop before the end.'
-          action: Find out why the workers crash, restart or block their event loop. Their logs say more than the jobs.
-      - alert: PaxmeshJobsFailed
-        expr: max by (job, group, queue) (paxmesh_jobs{state="failed"}) > 0
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: '{{ $value }} jobs in queue {{ $labels.queue }} have failed and will not be retried.'
-          action: Fix the cause, then run paxmesh jobs retry {{ $labels.queue }}.
       - alert: PaxmeshTokensRefused
         # A few requests with a mistyped token must not wake anybody.
         expr: >-

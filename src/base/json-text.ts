@@ -70,24 +70,16 @@ export function withoutPause<T>(scan: Scan<T>): T {
   }
 }
 
-/**
- * Parses JSON from a client. Throws MalformedJson, without parsing it first if it is nested too deep or has more than
- * `valuesMax` values.
- */
-export function parseJson(text: string | Buffer, valuesMax?: number): unknown {
+/** Parses JSON from a client. Throws MalformedJson, without parsing it first if it is nested too deep. */
+export function parseJson(text: string | Buffer): unknown {
   const bytes = typeof text === 'string' ? Buffer.from(text) : text;
-  withoutPause(jsonScan(bytes, JSON_DEPTH_MAX, valuesMax));
+  withoutPause(jsonScan(bytes));
   return JSON.parse(text.toString());
 }
 
 /** Throws MalformedJson unless `text` is one value, nested at most `depthMax` levels deep, with only blanks around it. */
-export function checkJson(text: Uint8Array, depthMax?: number): void {
-  withoutPause(jsonScan(text, depthMax));
-}
-
-/** As checkJson. */
-export function* jsonScan(text: Uint8Array, depthMax = JSON_DEPTH_MAX, valuesMax?: number): Scan<void> {
-  const value = yield* valueScan(text, skipBlanks(text, 0), depthMax, valuesMax);
+export function* jsonScan(text: Uint8Array, depthMax = JSON_DEPTH_MAX): Scan<void> {
+  const value = yield* valueScan(text, skipBlanks(text, 0), depthMax);
   const end = skipBlanks(text, value.end);
   if (end < text.length) throw unexpected(end);
 }
@@ -196,16 +188,6 @@ function nextItem(text: Uint8Array, at: number, close: number): number {
   return next;
 }
 
-/** Whether there is exactly one value from `start` to `end`, without blanks around it. */
-export function isValue(text: Uint8Array, start: number, end: number): boolean {
-  try {
-    return valueEnd(text, start) === end;
-  } catch (error) {
-    if (error instanceof MalformedJson) return false;
-    throw error;
-  }
-}
-
 /** Returns the end of the value that starts at `at`. */
 function valueEnd(text: Uint8Array, at: number): number {
   return shortEnd(text, at) ?? withoutPause(valueScan(text, at)).end;
@@ -221,12 +203,7 @@ function shortEnd(text: Uint8Array, at: number): number | null {
 }
 
 /** Returns the value that starts at `at`. */
-function* valueScan(
-  text: Uint8Array,
-  at: number,
-  depthMax = SCAN_DEPTH_MAX,
-  valuesMax = Number.POSITIVE_INFINITY,
-): Scan<Member> {
+function* valueScan(text: Uint8Array, at: number, depthMax = SCAN_DEPTH_MAX): Scan<Member> {
   /** The closing byte of the container around `position`. */
   let closing = 0;
   /** The starts of all containers around `position`. */
@@ -235,8 +212,7 @@ function* valueScan(
   let depth = 0;
   let position = at;
   let pauseAt = at + PIECE_BYTES;
-  for (let values = 1; ; values++) {
-    if (values > valuesMax) throw new MalformedJson(`more than ${valuesMax} values`);
+  for (;;) {
     if (position >= pauseAt) {
       yield;
       pauseAt = position + PIECE_BYTES;

@@ -21,7 +21,6 @@ import {
 } from '../engine/offline/recover-group.js';
 import { describeRange } from '../engine/ranges.js';
 import { nodeAt } from '../node/discovery.js';
-import { warnOfMissingPackages } from '../node/missing-packages.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
 import { createStore } from '../store/open-store.js';
@@ -83,13 +82,8 @@ That happens immediately, without a preview, so make sure that --store names the
     const { values, lists } = parse(args, this.options);
     const wanted = wantedIn({ values, lists });
     const { node, isCopy, from } = wanted;
-    const preview = async (sources: readonly Source[]): Promise<Plan> => {
-      const found = await plan(sources, wanted);
-      for (const { source, recovery } of found.groups) await warnOfMissingPackages(source.store, [recovery.group]);
-      return found;
-    };
     const planned = await reading(isGathering(wanted) ? [] : [wanted.store], wanted, (own) =>
-      reading(from, wanted, (others) => preview([...own, ...others])),
+      reading(from, wanted, (others) => plan([...own, ...others], wanted)),
     );
     if (!isCopy) await checkStopped(planned.groups.map(({ recovery }) => recovery));
     const isDone = (isCopy || values['yes-lose-data'] === true) && planned.groups.length > 0;

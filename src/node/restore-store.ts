@@ -10,7 +10,6 @@ import {
 import { MAIN } from '../state/system/groups.js';
 import { createStore, type StoreOptions } from '../store/open-store.js';
 import type { Config } from './config/config.js';
-import { warnOfMissingPackages } from './missing-packages.js';
 import { checkPool, recordCluster } from './pool/new-record.js';
 
 /** `config`: the settings of the node. Throws StoreUnusable, SnapshotDamaged and PaxmeshError. */
@@ -40,7 +39,6 @@ export async function restoreStore(
     });
     // An interrupted restore may have written the values.
     if (erasure !== undefined && epoch > 1) await store.compact?.();
-    await warnOfMissingPackages(store, await store.groups());
     return restored;
   } finally {
     await store.close();

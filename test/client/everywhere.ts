@@ -1,4 +1,4 @@
-// One small program for every runtime: a watch, a lock and a job. It imports nothing but the client.
+// One small program for every runtime: a watch, a lock and a stream. It imports nothing but the client.
 import { Paxmesh, type PaxmeshError } from '../../packages/client/src/index.js';
 
 const failure = (call: Promise<unknown>): Promise<PaxmeshError> => call.then(Promise.reject, (error) => error);
@@ -16,9 +16,9 @@ export async function tryClient(url: string, name: string, paxmesh = new Paxmesh
   const lock = await paxmesh.lock(name, { ttlMs: 2000 });
   const { code } = await failure(paxmesh.lock(name));
   await lock.kv.put(`${name}/lock`, true);
-  const queue = paxmesh.queue(name);
-  await queue.add({ order: 17 });
-  for await (const { id } of queue.list()) await paxmesh.kv.put(`${name}/job`, await queue.cancel(id));
+  const stream = paxmesh.stream(name);
+  await stream.append({ order: 17 });
+  for (const { value } of (await stream.read()).values) await paxmesh.kv.put(`${name}/stream`, value);
   const keys = await watched;
   await lock.release();
   return `${code}; ${keys}`;

@@ -87,7 +87,7 @@ test('a group gets a number of servers, their names, or all, and they can be cha
   await eventually('it is on all', async () => idsIn(await ask(200, 'GET /groups/some')) === 'a,b,c,d,e');
 });
 
-test('keys, locks, jobs and watches work through a server that does not host the group, and it stays that way', async () => {
+test('keys, locks, streams and watches work through a server that does not host the group, and it stays that way', async () => {
   const acme = await add('acme');
   const large = 'x'.repeat(900_000);
   await acme.kv.put('large', large);
@@ -97,7 +97,8 @@ test('keys, locks, jobs and watches work through a server that does not host the
   const next = acme.lock('door', { waitMs: 10_000 });
   await lock.release();
   await (await next).release();
-  await acme.queue('mail').add({ to: 'ada' });
+  await acme.stream('mail').append({ to: 'ada' });
+  await ask(204, 'PUT /groups/acme/consumers/mailer', { streamPrefix: 'mail' });
   const events = (await get('/v1/groups/acme/events?from=now')).body?.getReader() ?? assert.fail();
   await ask(201, 'POST /groups/acme/proposals', { order: 17 });
   for (let seen = ''; !seen.includes('"order":17'); )
@@ -124,7 +125,7 @@ test('lists, metrics and backups have the groups of all servers', async () => {
   const metrics = await (await get('/metrics')).text();
   assert.match(metrics, /^paxmesh_group_applied\{group="acme"\} [1-9]/m);
   assert.match(metrics, /^paxmesh_group_carried\{group="acme"\} 0/m);
-  assert.match(metrics, /^paxmesh_jobs\{group="acme",queue="mail",state="waiting"\} 1/m);
+  assert.match(metrics, /^paxmesh_consumer_lag_seconds\{group="acme",consumer="mailer"\} [\d.]*[1-9]/m);
   assert.doesNotMatch(await (await fetch(`${a.url}/metrics`)).text(), /acme/);
   const backup = Buffer.from(await (await get('/v1/backup')).arrayBuffer());
   assert.deepEqual(

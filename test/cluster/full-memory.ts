@@ -38,7 +38,7 @@ export function startSmall(heapMegabytes: readonly number[]): Promise<Cluster> {
   });
 }
 
-/** Adds keys, jobs, locks and commands of a machine, until the time is over or, with `stopsWhenFull`, every kind was refused. */
+/** Adds keys, streams, locks and commands of a machine, until the time is over or, with `stopsWhenFull`, every kind was refused. */
 export async function fillMemory({ urls }: Cluster, forMs: number, stopsWhenFull = false): Promise<Filled> {
   const until = performance.now() + forMs;
   const calls: Record<string, number> = {};
@@ -61,7 +61,7 @@ export async function fillMemory({ urls }: Cluster, forMs: number, stopsWhenFull
   const kinds: Readonly<Record<string, (paxmesh: Paxmesh) => Promise<unknown>>> = {
     key: ({ kv }) => kv.put(`k/${++count}`, text(10_000)),
     'same key': ({ kv }) => kv.put('same', text(1_000_000)),
-    job: (paxmesh) => paxmesh.queue('q').add(text(1000)),
+    stream: (paxmesh) => paxmesh.stream(text(1000)).append(1),
     lock: (paxmesh) =>
       paxmesh.propose({ op: 'acquire', name: `l/${++count}`, owner: 'o', ttlMs: 3_600_000 }, { machine: 'lock' }),
     note: (paxmesh) => paxmesh.machine('notes').propose(text(5000)),

@@ -220,16 +220,15 @@ test('a new process names what it lacks for a node', () => {
     node: 'a',
     build,
     protocol: 2,
-    groups: [{ name: 'shop', packages: ['@paxmesh/jobs'], machines: [['bank', 2]] }],
+    groups: [{ name: 'shop', machines: [['bank', 2]] }],
     state: { bytes: 110e6, bytesMax: 100e6 },
     stores: [],
     unreachable: null,
   };
-  const own: Abilities = { build, packages: ['@paxmesh/jobs'], machines: bank(3), stateBytesMax: 100e6 };
+  const own: Abilities = { build, machines: bank(3), stateBytesMax: 100e6 };
   assert.equal(unmet(required, own), null);
   for (const [change, expected] of [
     [{ build: { version: '0.1.0', oldest: 1, newest: 1 } }, /switched to protocol 2; upgrade this process/],
-    [{ packages: [] }, /npm install @paxmesh\/jobs/],
     [{ machines: bank(1) }, /version 2 of machine bank, but this process has version 1/],
     [{ machines: undefined }, /lacks that machine/],
     [{ stateBytesMax: 50e6 }, /the state uses 105 MB, but this process only has room for 47 MB/],

@@ -44,7 +44,6 @@ test('a release that failed after its first package can be repeated', async () =
       [
         ['paxmesh', VERSION],
         ['@paxmesh/client', 'now'],
-        ['@paxmesh/jobs', 'now'],
       ],
     );
   } finally {

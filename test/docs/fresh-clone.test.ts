@@ -1,6 +1,5 @@
 // The other tests run after a full build, but a new user has only run `npm ci && npm start`.
 // only in test:all
-import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -55,16 +54,10 @@ test('after npm start in a fresh clone, the commands of README.md print what it 
   });
 });
 
-test('npm start in a fresh clone runs the machine of state-machines.md, and jobs still work beside it', () => {
+test('npm start in a fresh clone runs the machine of state-machines.md', () => {
   const clone = freshClone();
   return runPage('docs/state-machines.md', {
     dev: [join(clone, 'scripts/start.mjs')],
     machines: true,
-    afterwards: async ({ env }) => {
-      const [url] = env['PAXMESH_URL']?.split(',') ?? [];
-      const body = '{"queue":"invoices","data":17}';
-      const response = await fetch(`${url}/v1/groups/main/jobs`, { method: 'POST', body });
-      assert.match(await response.text(), /"id":/);
-    },
   });
 });

@@ -1,4 +1,4 @@
-// Runs the programs of docs/recipes and packages/jobs/recipes as their pages show them, on one cluster of three nodes.
+// Runs the programs of docs/recipes as their pages show them, on one cluster of three nodes.
 // only in test:all
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
@@ -8,33 +8,22 @@ import { copyFile, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } fr
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { basename, join } from 'node:path';
-import { json } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { withBackend } from 'bullmq';
 import { Paxmesh } from '../../packages/client/src/index.js';
-import { createPaxmeshBackend } from '../../packages/jobs/src/index.js';
 import { watched } from '../children.js';
 import { Cluster } from '../cluster/cluster.js';
 import { cleanEnvironment, eventually } from '../cluster/node-process.js';
 
 const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
-const { Queue } = withBackend(createPaxmeshBackend);
-const RECIPES = ['docs/recipes', 'packages/jobs/recipes'].flatMap((folder) =>
-  readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`),
-);
+const RECIPES = readdirSync(join(ROOT, 'docs/recipes')).map((name) => `docs/recipes/${name}`);
 
 test('the pages show every program as it is, or link to it', () => {
-  const pages = [
-    'examples/README.md',
-    'packages/jobs/README.md',
-    'packages/jobs/docs/jobs.md',
-    'docs/other-languages.md',
-  ];
+  const pages = ['examples/README.md', 'docs/other-languages.md'];
   const text = pages.map((page) => readFileSync(join(ROOT, page), 'utf8')).join('\n');
   const programs = RECIPES.filter((file) => /\.(?:[jt]s|py)$/.test(file));
-  assert.ok(programs.length > 10);
+  assert.ok(programs.length > 5);
   const missing = programs.filter((file) => {
     const program = readFileSync(join(ROOT, file), 'utf8');
     const isLinked = text.includes(`recipes/${basename(file)})`);
@@ -191,64 +180,6 @@ describe('the recipes', { concurrency: true }, () => {
     assert.deepEqual(published, rows);
     await eventually('the outbox is empty', () => readdirSync(join(outbox.directory, 'outbox')).length === 0);
     outbox.killAll();
-  });
-
-  test('webhooks of a customer arrive in order, also when a worker dies and the customer is down for a while', async (context) => {
-    const programs = await Programs.of('webhooks');
-    const received: number[] = [];
-    const customer = createServer(async (request, response) => {
-      const { number } = (await json(request)) as { readonly number: number };
-      if (Math.random() < 0.2) response.statusCode = 503;
-      else received.push(number);
-      response.end();
-    }).listen(0, '127.0.0.1');
-    context.after(() => customer.close());
-    await once(customer, 'listening');
-    const url = `http://127.0.0.1:${(customer.address() as AddressInfo).port}`;
-    const workers = [programs.start(), programs.start()];
-    const webhooks = new Queue('webhooks', { connection: { urls: cluster.urls } });
-    context.after(() => webhooks.close());
-    for (let number = 0; number < 30; number++) {
-      await webhooks.add('order', { customer: 'ada', url, number }, { orderingKey: 'ada', attempts: 20, backoff: 10 });
-      if (number === 10) workers[0]?.kill('SIGKILL');
-    }
-    // A dead worker's job is locked for 30 seconds, and the others look for such jobs every 30 seconds.
-    await eventually('all have arrived', () => received.includes(29), 90_000);
-    // The customer may hear of the job twice that the dead worker had.
-    const first = received.filter((number, index) => received.indexOf(number) === index);
-    assert.deepEqual([first, received.length <= 31], [[...Array(30).keys()], true]);
-  });
-
-  test('a program gets each job over HTTP, and again after it has failed', async (context) => {
-    const received: unknown[] = [];
-    const program = createServer(async (request, response) => {
-      received.push([request.headers['idempotency-key'], await json(request)]);
-      if (received.length === 1) response.statusCode = 500;
-      response.end(received.length === 1 ? 'no paper' : 'printed');
-    }).listen(0, '127.0.0.1');
-    context.after(() => program.close());
-    await once(program, 'listening');
-    const programs = await Programs.of('http-worker');
-    programs.start([], { PROGRAM_URL: `http://127.0.0.1:${(program.address() as AddressInfo).port}` });
-    const invoices = paxmesh.queue('invoices');
-    await invoices.add({ customer: 'ada' }, { id: 'i17' });
-    const listed = async () => {
-      for await (const job of invoices.list()) return job;
-      return undefined;
-    };
-    await eventually('the job is done', async () => (await listed())?.state === 'completed');
-    assert.ok(received.length >= 2);
-    for (const job of received) assert.deepEqual(job, ['i17', { customer: 'ada' }]);
-    await programs.shutDown();
-  });
-
-  test('an order comes with a job for its mail', async () => {
-    const programs = await Programs.of('order-and-mail');
-    programs.start();
-    await eventually('the job is done', () => programs.lines.length > 0);
-    programs.killAll();
-    assert.deepEqual(programs.lines, ['confirmation to ada']);
-    assert.deepEqual(await paxmesh.kv.get('orders/17'), { customer: 'ada', pears: 3 });
   });
 
   test('a server is present until it stops or dies', async () => {

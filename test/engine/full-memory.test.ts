@@ -140,27 +140,3 @@ test('the member with the least memory counts, also while it is down and after t
   await cluster.run(2000);
   await cluster.result(cluster.group(first).proposals.submit(put('again')));
 });
-
-test('the events of removed jobs leave memory for everything else, however many queues there are', async () => {
-  const cluster = await Cluster.start({ stateBytesMax: { a: 500_000, b: 500_000, c: 500_000 } });
-  const { proposals } = cluster.group('a');
-  const worker = { token: 'w', lockDuration: 30_000 };
-  const finishing = { token: 'w', keep: { count: 0 }, next: null };
-  for (let queue = 0; queue < 30; queue++) {
-    const send = (name: string, ...rest: unknown[]) =>
-      cluster.result(proposals.submit(json('job', [name, `bull:${queue}`, 0, ...rest])));
-    for (const id of ['1', '2', '3', '4', '5']) {
-      await send('addJobs', ['{}'], [[id, 'page', '{}', 0, 0]]);
-      await send('moveToActive', worker);
-      await send('finish', id, 'completed', JSON.stringify('x'.repeat(4000)), finishing);
-    }
-    await cluster.run(100);
-  }
-  const eventsOf = async (queue: number) => {
-    const query = JSON.stringify(['events', `bull:${queue}`, '0']);
-    return (await cluster.result(cluster.group('a').machines.query('job', query))).answer;
-  };
-  assert.equal(await eventsOf(0), null, 'the oldest events are gone');
-  assert.notEqual(await eventsOf(29), null, 'the newest are there');
-  await cluster.result(proposals.submit(put('a key of another app')));
-});

@@ -266,8 +266,6 @@ const DRAWS = {
     durationMs: random.between(2000, 4000),
   }),
   'stale-reads': staleReads,
-  // The same, but many reads are sent as commands that change nothing.
-  'stale-answers': (swarm, random) => ({ ...staleReads(swarm, random), readsAsCommands: 0.6 }),
   // Little is written, and nodes that were away take the next write. They do not know how long it was quiet.
   'quiet-group': (swarm, random) => ({
     ...swarm,

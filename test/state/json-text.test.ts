@@ -3,7 +3,6 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
   arrayItems,
-  checkJson,
   JSON_DEPTH_MAX,
   jsonScan,
   MalformedJson,
@@ -13,6 +12,8 @@ import {
   wholeObject,
   withoutPause,
 } from '../../src/base/json-text.js';
+
+const checkJson = (text: Uint8Array) => withoutPause(jsonScan(text));
 
 const isJson = (text: string): boolean => {
   try {

@@ -21,9 +21,8 @@ test('keys are compared by their UTF-8 bytes', () => {
 });
 
 test('a sorted list agrees with a sorted array', () => {
-  const index = fc.integer({ min: -12, max: 12 });
   fc.assert(
-    fc.property(fc.array(fc.tuple(key, fc.boolean())), key, index, index, (steps, start, from, to) => {
+    fc.property(fc.array(fc.tuple(key, fc.boolean())), key, (steps, start) => {
       const list = new SortedList(compareKeys);
       const model = new Set<string>();
       for (const [name, isAdded] of steps) {
@@ -40,10 +39,6 @@ test('a sorted list agrees with a sorted array', () => {
         [...list.from(position)],
         sorted.filter((name) => position(name) >= 0),
       );
-      assert.equal(list.countBefore(position), sorted.filter((name) => position(name) < 0).length);
-      const end = to === -1 ? sorted.length : to + 1;
-      assert.deepEqual(list.range(from, to), sorted.slice(from, end));
-      assert.deepEqual(list.range(from, to, false), sorted.toReversed().slice(from, end));
     }),
   );
 });

@@ -52,8 +52,6 @@ export type Idempotency<Result> =
   | ClientKey<Result>
   /** The caller may use its key again, so the client must not settle it. */
   | { readonly kind: 'caller-key'; readonly key: string }
-  /** The call is only sent again if no attempt can have been applied. */
-  | { readonly kind: 'none' }
   | typeof SAFE_TO_REPEAT;
 
 export const SAFE_TO_REPEAT = { kind: 'not-needed' } as const;
@@ -196,8 +194,7 @@ export class Call<Sent, Result extends object> {
   }
 
   #mayRepeat(reply: PaxmeshError): boolean {
-    if (this.#context.closing.aborted || isPermanent(reply) || clock.now() + PAUSE_MS > this.endsAt) return false;
-    return this.#given.idempotency.kind !== 'none' || this.#uncertain === 0;
+    return !this.#context.closing.aborted && !isPermanent(reply) && clock.now() + PAUSE_MS <= this.endsAt;
   }
 
   #canRepeatHelp(reply: PaxmeshError): boolean {

@@ -34,14 +34,7 @@ export const clock = {
   clearTimeout: clearTimeout.bind(globalThis),
   setInterval: setInterval.bind(globalThis),
   clearInterval: clearInterval.bind(globalThis),
-  setImmediate: (globalThis as { setImmediate?(callback: () => void): unknown }).setImmediate?.bind(globalThis),
 };
-
-/** Runs `callback` after everything that is ready now. */
-export function afterTurn(callback: () => void): void {
-  if (clock.setImmediate === undefined) clock.setTimeout(callback);
-  else clock.setImmediate(callback);
-}
 
 /** Tells the app's operator what no caller would learn. */
 export function warn(...parts: readonly unknown[]): void {

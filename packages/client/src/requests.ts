@@ -45,8 +45,6 @@ export interface Command<Result = unknown> {
   readonly ifMaster?: number | undefined;
   /** `name=fence`, with the name percent-encoded. */
   readonly ifLock?: string | undefined;
-  /** See ProposeOptions. */
-  readonly ifChanged?: boolean | undefined;
   /**
    * History (gid) of the positions in the command, such as an ETag. The cluster refuses the command in another history.
    * Absent: it has no positions.

@@ -170,7 +170,7 @@ export class GroupHosts {
         heldBy: null,
         missingBytes: 0,
       },
-      ...{ checkpoint: null, halted: null, members, machines, machineVersions: {}, machineSwitches: {}, packages: [] },
+      ...{ checkpoint: null, halted: null, members, machines, machineVersions: {}, machineSwitches: {} },
       master: { node: null, url: null, version: null, renewal: null, leaseMs, expiresInMs: null, self: false },
       load: { queued: 0, queuedBytes: 0, waiting: 0, inFlight: false },
       peers: members.map(({ id, live }) => ({ id, connected: live, lastChosen: null })),

@@ -7,7 +7,6 @@ import type { ReadyCheck, StateSize } from '../../engine/views.js';
 import { type Build, misfitOf } from '../../net/handshake.js';
 import { PROTOCOLS } from '../../state/format/protocol.js';
 import type { MachinesOf } from '../../state/state-machine.js';
-import { featuresWith } from '../features.js';
 import { ProcessMemory } from '../process-memory.js';
 import { VERSION } from '../version.js';
 import type { Pool } from './pool.js';
@@ -29,7 +28,6 @@ export interface Requirements {
   readonly protocol: number;
   readonly groups: readonly {
     readonly name: string;
-    readonly packages: readonly string[];
     readonly machines: readonly (readonly [name: string, version: number])[];
   }[];
   readonly state: StateSize;
@@ -48,7 +46,6 @@ export interface Asking extends ProcessAddress {
 /** What this process has. */
 export interface Abilities {
   readonly build: Build;
-  readonly packages: readonly (string | undefined)[];
   readonly machines: MachinesOf | undefined;
   readonly stateBytesMax: number;
 }
@@ -59,7 +56,7 @@ export class Preflight {
   /** Why this process can't run any node, or null. */
   misfit: Problem | null = null;
   readonly #pool: Pool;
-  readonly #abilities: Promise<Abilities>;
+  readonly #abilities: Abilities;
   /** The answers of the nodes that were ready at the last check. */
   #requirements: readonly Requirements[] = [];
 
@@ -67,10 +64,7 @@ export class Preflight {
     const memory = new ProcessMemory(stateBytesMax);
     memory.close();
     this.#pool = pool;
-    this.#abilities = featuresWith().then((features) => {
-      const packages = features.map((feature) => feature.package);
-      return { build: BUILD, packages, machines, stateBytesMax: memory.stateBytesMax };
-    });
+    this.#abilities = { build: BUILD, machines, stateBytesMax: memory.stateBytesMax };
   }
 
   /** Whether every ready node has reported its requirements. */
@@ -112,7 +106,6 @@ export class Preflight {
     const answers = await Promise.allSettled(
       upstreams.map((each) => each.get<Requirements | null>(path, 3 * PROBE_MS)),
     );
-    const abilities = await this.#abilities;
     const requirements = answers.flatMap((answer) => (answer.status === 'fulfilled' ? (answer.value ?? []) : []));
     const stores = requirements.flatMap((each) => each.stores);
     await Promise.all(
@@ -120,7 +113,7 @@ export class Preflight {
     );
     this.#requirements = requirements;
     this.misfit =
-      this.#requirements.map((each) => unmet(each, abilities) ?? this.#otherStore(each)).find(Boolean) ?? null;
+      this.#requirements.map((each) => unmet(each, this.#abilities) ?? this.#otherStore(each)).find(Boolean) ?? null;
   }
 
   /** Two processes would run a node that looks free to this one, but that the others find in another Redis. */
@@ -142,9 +135,7 @@ export async function requirementsOf(node: PaxosNode, pool: Pool, asking: Asking
     node: node.id,
     build: BUILD,
     protocol: node.main.replicated.metadata.protocol,
-    groups: groups.map(({ name, replicated: { features, metadata } }) => {
-      return { name, packages: features.usedPackages, machines: [...metadata.versions] };
-    }),
+    groups: groups.map(({ name, replicated }) => ({ name, machines: [...replicated.metadata.versions] })),
     state: node.memory.stateSize,
     stores: pool.nodes
       .filter((each) => each.isIn('ready'))
@@ -182,10 +173,7 @@ export function unmet(required: Requirements, own: Abilities): Problem | null {
   return ['state-full', `the state uses ${needed} MB, but this process only has room for ${most} MB; ${advice}`];
 }
 
-function lackingFor({ name, packages, machines }: Requirements['groups'][number], own: Abilities): string | null {
-  const missing = packages.find((each) => !own.packages.includes(each));
-  if (missing !== undefined)
-    return `uses ${missing}, which this process lacks; run npm install ${missing} beside paxmesh`;
+function lackingFor({ name, machines }: Requirements['groups'][number], own: Abilities): string | null {
   try {
     const versions = own.machines?.versionsIn?.(name);
     for (const [machine, used] of machines) {

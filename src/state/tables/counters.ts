@@ -1,10 +1,10 @@
-// Counters share one row, because most commands change several of them.
+// The counters of a group, which share one row.
 import { RowFormat } from './row-format.js';
-import { Table, type TableOptions } from './table.js';
+import { Table } from './table.js';
 import type { Tables } from './tables.js';
 
 /** The counters that all features can use. */
-export interface GroupNumbers {
+interface GroupNumbers {
   /** The last fence. Fences increase over all locks. */
   readonly fence: number;
   /** The number of the last waiter that joined a lock's line. */
@@ -13,43 +13,34 @@ export interface GroupNumbers {
   readonly history: string;
 }
 
-type CountersTable<Row extends object> = Pick<TableOptions<Row>, 'kind' | 'format' | 'blank'>;
-type Counter<Row> = { [Name in keyof Row]: Row[Name] extends number ? Name : never }[keyof Row];
-
-export const NUMBERS: CountersTable<GroupNumbers> = {
-  kind: 'numbers',
-  format: new RowFormat<GroupNumbers>({ fence: null, place: null, history: null }),
-  blank: { fence: 0, place: 0, history: '' },
-};
+const FORMAT = new RowFormat<GroupNumbers>({ fence: null, place: null, history: null });
+const BLANK: GroupNumbers = { fence: 0, place: 0, history: '' };
 const NAME = 'group';
 
-export class Counters<Row extends object = GroupNumbers> {
-  readonly #table: Table<Row>;
+export class Counters {
+  readonly #table: Table<GroupNumbers>;
   /** The present row. */
-  row: Row;
+  row = BLANK;
 
-  constructor(tables: Tables, options: CountersTable<Row>) {
-    this.row = options.blank;
-    this.#table = new Table<Row>(tables, {
-      ...options,
-      moved: (_, next = options.blank) => {
+  constructor(tables: Tables) {
+    this.#table = new Table(tables, {
+      kind: 'numbers',
+      format: FORMAT,
+      blank: BLANK,
+      moved: (_, next = BLANK) => {
         this.row = next;
       },
     });
   }
 
-  next(counter: Counter<Row>): number {
-    const number = (this.row[counter] as number) + 1;
-    this.change({ [counter]: number } as Partial<Row>);
+  next(counter: Exclude<keyof GroupNumbers, 'history'>): number {
+    const number = this.row[counter] + 1;
+    this.#table.set(NAME, { ...this.row, [counter]: number });
     return number;
   }
 
-  change(changes: Partial<Row>): void {
-    this.#table.change(NAME, changes);
-  }
-
   /** Changes numbers for good, outside of commands. */
-  replace(changes: Partial<Row>): void {
+  replace(changes: Partial<GroupNumbers>): void {
     this.#table.replace(NAME, { ...this.row, ...changes });
   }
 }

@@ -4,7 +4,7 @@ import { bytesOfText, sumOfText } from './text-bytes.js';
 
 /** Writes a member that is not plain JSON, or of which only a part changes. */
 export interface MemberFormat<Value> {
-  write(former: Value, next: Value, protocol?: number): unknown;
+  write(former: Value, next: Value): unknown;
   /** Must accept anything that `write` returns, with the same `former`. */
   read(former: Value, written: unknown): Value;
   measure(value: Value, size: Size): void;
@@ -97,7 +97,7 @@ export class RowFormat<Row extends object> {
       const format = this.#formats[index];
       if (texts !== null && typeof after === 'string' && after.length > LONG_TEXT) {
         changes.push(~index, texts.push(after) - 1);
-      } else changes.push(index, format === undefined ? after : format.write(before, after, protocol));
+      } else changes.push(index, format === undefined ? after : format.write(before, after));
     }
     return changes;
   }

@@ -96,14 +96,6 @@ export class SortedList<Item> {
     if (next !== undefined) this.add(next);
   }
 
-  /** Returns the items from one index to another, both included. Negative ones count from the end, as in Redis. */
-  range(start: number, end: number, isAscending = true): Item[] {
-    const from = Math.max(start < 0 ? this.#size + start : start, 0);
-    const to = Math.min(end < 0 ? this.#size + end : end, this.#size - 1);
-    if (!(from <= to)) return [];
-    return isAscending ? this.#slice(from, to + 1) : this.#slice(this.#size - 1 - to, this.#size - from).reverse();
-  }
-
   [Symbol.iterator](): Generator<Item, void> {
     return this.from(() => 1);
   }
@@ -122,25 +114,6 @@ export class SortedList<Item> {
       }
       index = 0;
     }
-  }
-
-  countBefore(position: Position<Item>): number {
-    const [at, index] = this.#find(position);
-    let count = index;
-    for (let before = 0; before < at; before++) count += (this.#runs[before] as Run<Item>).items.length;
-    return count;
-  }
-
-  #slice(from: number, to: number): Item[] {
-    const items: Item[] = [];
-    let passed = 0;
-    for (const [at, run] of this.#runs.entries()) {
-      const { length } = run.items;
-      if (passed >= to) break;
-      if (passed + length > from) items.push(...this.#itemsOf(at).slice(Math.max(from - passed, 0), to - passed));
-      passed += length;
-    }
-    return items;
   }
 
   /** Returns the run and index of the first item from a position on, or the end of the last run. */

@@ -13,7 +13,6 @@ export class WorkLimit {
   readonly now: () => Millis;
   /** Measures the running command. */
   #clock: () => Millis;
-  #ms: Millis = 0;
   #until: Millis = Number.POSITIVE_INFINITY;
   #rows = 0;
 
@@ -23,21 +22,15 @@ export class WorkLimit {
   }
 
   begin(ms: Millis, clock = this.now): void {
-    this.#ms = ms;
     this.#clock = clock;
     this.#until = clock() + ms;
-  }
-
-  /** True once half of the time is used, so that a batch of independent commands can stop early. */
-  get isHalfOver(): boolean {
-    return this.#clock() > this.#until - this.#ms / 2;
   }
 
   end(): void {
     this.#until = Number.POSITIVE_INFINITY;
   }
 
-  /** Throws TooMuchWork when the time is over. Must be called for each row, and in each round of a long loop. */
+  /** Throws TooMuchWork when the time is over. Must be called for each row. */
   spend(): void {
     this.#rows += 1;
     if (this.#rows % ROWS === 0 && this.#clock() > this.#until) throw new TooMuchWork('the command took too long');

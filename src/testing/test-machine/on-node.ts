@@ -6,7 +6,6 @@ import type { GroupApi } from '../../engine/api.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import { createNode } from '../../node/create-node.js';
 import { DefinedMachine } from '../../node/defined-machine.js';
-import { featuresWith } from '../../node/features.js';
 import { machinesOf } from '../../node/machines.js';
 import { sumOfState } from '../../state/snapshot/object-state.js';
 import { canSnapshot, type Draft, type StateMachine, versionOf } from '../../state/state-machine.js';
@@ -104,7 +103,6 @@ class Running {
     const { app, node, load, join } = await createNode(config, {
       clock: this.#clock,
       fatal: (error) => this.#found(`the node stops: ${error}`),
-      features: await featuresWith([]),
       loggerOptions: { level: 'warn', stream: { write: (line) => this.#logged(JSON.parse(line)) } },
       machines: machinesOf([MAIN], [() => this.#observed()]),
     });

@@ -1,4 +1,4 @@
-// Transfers never change the sum of all accounts, and each has its effect once.
+// Transfers never change the sum of all accounts, and each has its effect once. A refused transaction has none.
 import { PaxmeshError } from '../../../packages/client/src/index.js';
 import type { Workload } from '../scene.js';
 
@@ -33,6 +33,16 @@ export const money: Workload = async (scene) => {
       if (error instanceof PaxmeshError && error.outcome === 'unknown') made.atMost += 1;
       throw error;
     }
+  });
+  scene.clients(1, 'forger', async (paxmesh) => {
+    const credit = paxmesh.transact().add(ACCOUNTS[random.below(ACCOUNTS.length)] as string, 1);
+    // The limit refuses the transaction after it has added to the account.
+    await credit
+      .add('limit', 1, { max: 0 })
+      .commit()
+      .catch((error: PaxmeshError) => {
+        if (error.code !== 'precondition-failed') throw error;
+      });
   });
   scene.clients(2, 'auditor', async ({ kv }) => {
     const accounts: number[] = [];

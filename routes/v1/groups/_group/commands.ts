@@ -14,7 +14,7 @@ const commandRoutes: FastifyPluginAsync = async (app) => {
     id: 'sendCommands',
     summary: 'Run many independent commands',
     description:
-      'Each line is one command: `value`, and optionally `machine` (default `log`), `version`, `encoding`, `idempotencyKey`, `release`, `ifMaster` and `ifLock`, which mean the same as the headers of a single proposal. With `ifChanged: true` and without a key or a release, a command that changes nothing is left out of the log, and answered like a linearizable read, without `instanceId` and `index`. The response has a line for each command, in the same order. A command that fails does not affect the others. Once the response reaches 64 MiB, or what the node has memory for, the remaining commands are answered with `result-not-kept`, though they were applied.',
+      'Each line is one command: `value`, and optionally `machine` (default `log`), `version`, `encoding`, `idempotencyKey`, `release`, `ifMaster` and `ifLock`, which mean the same as the headers of a single proposal. The response has a line for each command, in the same order. A command that fails does not affect the others. Once the response reaches 64 MiB, or what the node has memory for, the remaining commands are answered with `result-not-kept`, though they were applied.',
     query: ProposalQuery,
     bodyLimit: batchBodyBytesMax(app.limits.valueBytesMax),
     body: { content: { [LINES_TYPE]: Type.String({ description: 'At most 10,000 lines' }) } },
