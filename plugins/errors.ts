@@ -6,6 +6,7 @@ import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify';
 import fp from 'fastify-plugin';
 import { type ErrorCode, PaxmeshError } from '../src/engine/errors.js';
 import type { HttpSocket } from '../src/http/http-socket.js';
+import { forKeyedWrite } from '../src/http/request-rules.js';
 import { BadCommand, faultOf, PROBLEM_TYPE, problemJson } from '../src/http/schemas/problem.js';
 import { traceOf } from './request-log.js';
 
@@ -36,10 +37,12 @@ export function checkAddress(request: FastifyRequest): PaxmeshError | null {
 }
 
 export function sendProblem(error: Error, request: FastifyRequest, reply: FastifyReply): void {
-  const found = paxmeshErrorOf(error);
-  const isKeyed = request.headers['idempotency-key'] !== undefined && request.method !== 'GET';
-  const isAboutKey = isKeyed || request.routeOptions.config.isAboutKey?.(request) === true;
-  const problem = isAboutKey ? found.forKey() : found;
+  reply.send(problemFor(error, request, reply));
+}
+
+/** Sets the status and the headers for an error, and returns its document. */
+export function problemFor(error: Error, request: FastifyRequest, reply: FastifyReply): string {
+  const problem = withOutcomeFor(request, paxmeshErrorOf(error));
   if (problem.code === 'internal') {
     const fields = { method: request.method, path: pathOf(request), ...traceOf(request) };
     request.log.error({ err: error, ...fields }, 'unexpected error');
@@ -52,7 +55,15 @@ export function sendProblem(error: Error, request: FastifyRequest, reply: Fastif
     reply.removeHeader('connection');
     readOn(request.raw, reply.raw);
   }
-  reply.code(problem.status).header('content-type', PROBLEM_TYPE).send(problemJson(problem, request.server.mount));
+  reply.code(problem.status).header('content-type', PROBLEM_TYPE);
+  return problemJson(problem, request.server.mount);
+}
+
+function withOutcomeFor(request: FastifyRequest, error: PaxmeshError): PaxmeshError {
+  const { ignoresKey = request.method === 'GET', isAboutKey } = request.routeOptions.config;
+  if (request.headers['idempotency-key'] !== undefined && !ignoresKey)
+    return forKeyedWrite(error, request.raw, request.server.mount);
+  return isAboutKey?.(request) === true ? error.forKey() : error;
 }
 
 function hasBody({ headers }: IncomingMessage): boolean {

@@ -12,10 +12,10 @@ const compactionRoutes: FastifyPluginAsync = async (app) => {
     config: { role: 'admin' },
     answers: { 200: ['Done', { 'application/json': Type.Object({ node: Type.String() }) }] },
     problems: [400, 422, 503, 504],
-    handler: async ({ query, socket }) => {
+    handler: async ({ context, socket }) => {
       // The connection is silent until the store is done. An injected request has none.
       socket.setTimeout?.(0);
-      await app.node.compact(query);
+      await app.node.compact(context);
       return { node: app.node.id };
     },
   });

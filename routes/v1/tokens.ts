@@ -2,9 +2,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import type { FastifyPluginAsync } from 'fastify';
 import { operations } from '../../src/http/operations.js';
-import { TimeoutQuery } from '../../src/http/schemas/parameters.js';
 import { PaxmeshError } from '../../src/http/schemas/problem.js';
-import { RepeatableHeaders, repeatable } from '../../src/http/schemas/proposal.js';
 import { NewToken } from '../../src/http/schemas/token.js';
 import { Type } from '../../src/http/schemas/type.js';
 
@@ -13,7 +11,6 @@ const TOKEN_BYTES = 24;
 const tokenRoutes: FastifyPluginAsync = async (app) => {
   const on = operations(app, 'Node');
   const change = {
-    headers: RepeatableHeaders,
     config: { role: 'admin', needsConfiguredToken: true },
     problems: [400, 403, 404, 503],
   } as const;
@@ -46,11 +43,9 @@ const tokenRoutes: FastifyPluginAsync = async (app) => {
       }
       const token = randomBytes(TOKEN_BYTES).toString('base64url');
       const digest = createHash('sha256').update(token).digest('hex');
-      const isNew = await app.node.tokens.add({ name, role, group, digest }, repeatable(request));
+      const isNew = await app.node.tokens.add({ name, role, group, digest }, request.context);
       reply.header('cache-control', 'no-store');
-      if (isNew) return { name, role, group, token };
-      reply.header('idempotency-replayed', 'true');
-      return { name, role, group };
+      return isNew ? { name, role, group, token } : { name, role, group };
     },
   });
 
@@ -60,10 +55,10 @@ const tokenRoutes: FastifyPluginAsync = async (app) => {
     summary: 'Remove the tokens of a name',
     description:
       'Nodes refuse them, and close their feeds, as soon as they hear of it. If no majority of a group that they reach has heard of it, the answer is a 504 with the outcome `committed`, whose `servers` names those that have not.',
-    query: Type.Object({ name: Type.String({ description: 'Name of the token' }), ...TimeoutQuery.properties }),
+    query: Type.Object({ name: Type.String({ description: 'Name of the token' }) }),
     answers: { 204: ['Removed'] },
     problems: [...change.problems, 504],
-    handler: (request) => app.node.tokens.remove(request.query.name, repeatable(request)),
+    handler: ({ query, context }) => app.node.tokens.remove(query.name, context),
   });
 };
 

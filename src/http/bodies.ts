@@ -207,6 +207,8 @@ async function* piecesOf(texts: readonly string[], budget: WorkBudget): AsyncGen
 
 /** Answers with texts that together are JSON already. Throws overloaded if there is no memory for them. */
 export function sendJson(reply: FastifyReply, ...texts: readonly string[]): FastifyReply {
+  // The request has passed its deadline.
+  if (reply.sent) return reply;
   const answer = joined(texts, reply.server.node.budget);
   if (typeof answer !== 'string' && !reply.byteCounter()(lengthOf(texts))) throw isFull();
   return reply.header('content-type', 'application/json; charset=utf-8').send(answer);

@@ -2,49 +2,62 @@
 // POST proposals.
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../engine/errors.js';
-import type { ProposeOptions } from '../engine/group/proposals/proposals.js';
+import type { NewCommand, ProposeOptions } from '../engine/group/proposals/proposals.js';
 import type { ReadOptions } from '../engine/group/reads/machine-queries.js';
 import type { Committed } from '../engine/views.js';
 import type { Draft } from '../state/state-machine.js';
-import { digestOf } from '../state/system/idempotency-keys.js';
 import { commandIn, proposeOptions } from './schemas/proposal.js';
 
 const LONG_BYTES = 1024 * 1024;
 
 /** What is not in the request. */
-interface ProposeMore extends Pick<ProposeOptions, 'waitMs'> {
-  /** Null for none. Default: that of the request. */
-  readonly idempotencyKey?: string | null | undefined;
-  /** The command without the fields that the route looked up. Retries are compared by this, because a lookup can change. */
-  readonly identity?: string;
-}
+type ProposeMore = Pick<ProposeOptions, 'waitMs'> & Pick<NewCommand, 'idempotencyKey' | 'digest'>;
 
-export function idempotencyKeyOf({ raw }: FastifyRequest): string | undefined {
-  return raw.headers['idempotency-key'] as string | undefined;
-}
-
-/** Text and bytes are JSON. */
+/** Proposes the command of a request, with its deadline and its idempotency key. Text and bytes are JSON. */
 export async function proposeTo(
   machine: string,
   given: string | Buffer | Draft,
   request: FastifyRequest,
-  reply: FastifyReply,
-  { waitMs, identity, idempotencyKey = idempotencyKeyOf(request) }: ProposeMore = {},
+  more?: ProposeMore,
 ): Promise<Committed> {
   const json = typeof given === 'string' ? Buffer.from(given) : given;
   const draft: Draft = 'encoding' in json ? json : { encoding: 'json', bytes: json };
-  let command = commandIn(request, machine, draft, idempotencyKey ?? undefined);
-  if (identity !== undefined) {
-    const digest = digestOf({ ...command, ifMaster: command.ifMaster ?? null, bytes: Buffer.from(identity) });
-    command = { ...command, digest };
-  }
+  let command = commandIn(request, machine, draft);
+  if (more !== undefined)
+    command = { ...command, idempotencyKey: command.idempotencyKey ?? more.idempotencyKey, digest: more.digest };
   // Parsing a large body takes as long as validating it did, so other work gets a turn first.
   if (draft.bytes.length > LONG_BYTES) await request.server.node.budget.next();
   const committed = await request.group.proposals
-    .submit(command, { ...proposeOptions(request), waitMs })
+    .submit(command, { ...proposeOptions(request), waitMs: more?.waitMs })
     .catch(explainRefusal);
-  if (committed.replayed) reply.header('idempotency-replayed', 'true');
+  if (committed.replayed) request.context.idempotency?.replayed();
   return committed;
+}
+
+/**
+ * The same for a command that `compute` makes from the current state. A repeat gets the first answer, even if it would compute another
+ * command now, or fail to.
+ */
+export function proposeComputed(
+  machine: string,
+  compute: () => Promise<string>,
+  request: FastifyRequest,
+): Promise<Committed> {
+  const { group, context } = request;
+  return group.proposals.once(context, async () => {
+    return proposeTo(machine, await compute(), request, { digest: context.idempotency?.digest });
+  });
+}
+
+/** Returns the freshness that a read has asked for, with its deadline. */
+export function readOptions({ query, context: { deadline } }: FastifyRequest): ReadOptions {
+  const { read, minInstance } = query as ReadOptions;
+  return { read, minInstance, deadline };
+}
+
+/** Returns the answer of a linearizable read, which is a step of a write. */
+export async function lookUp(machine: string, query: unknown, { group, context }: FastifyRequest): Promise<unknown> {
+  return (await group.machines.query(machine, query, { deadline: context.deadline })).answer;
 }
 
 /** Machines check a command before it is proposed, so a rejection without an instance id means a malformed body. */
@@ -61,8 +74,7 @@ export async function ask(
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<unknown> {
-  const options = request.query as ReadOptions;
-  const { answer, instanceId, read } = await request.group.machines.query(machine, query, options);
+  const { answer, instanceId, read } = await request.group.machines.query(machine, query, readOptions(request));
   reply.header('paxmesh-read', read).header('paxmesh-instance', instanceId);
   return answer;
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { GroupApi } from '../../src/engine/api.js';
 import type { PaxmeshError } from '../../src/engine/errors.js';
-import type { TimeoutOptions } from '../../src/engine/views.js';
+import type { TimeoutOptions } from '../../src/engine/request-context.js';
 import { Cluster } from '../sim/cluster.js';
 
 const SHORT = { timeoutMs: 300 } as const;

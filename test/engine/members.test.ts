@@ -24,13 +24,13 @@ function membersOf(...up: readonly string[]) {
 
 test('a refusal names the new member that did not answer, and how long it was waited for', async () => {
   const { group, members } = membersOf('b');
-  const refused = assert.rejects(members.add(NEWCOMER), {
+  const refused = assert.rejects(members.add(NEWCOMER, { timeoutMs: 10_000 }), {
     code: 'would-lose-quorum',
     message: /^x did not answer at http:\/\/x:1 within 4000 ms, and too few voters would /,
   });
   await group.pass(5000);
   await refused;
-  const hurried = assert.rejects(members.add(NEWCOMER, { timeoutMs: 500 }), { message: /within 500 ms, and / });
+  const hurried = assert.rejects(members.add(NEWCOMER, { timeoutMs: 500 }), { message: /within 400 ms, and / });
   await group.pass(1000);
   await hurried;
 });

@@ -347,8 +347,7 @@ test('a node whose store fails while it removes a group says in time that the gr
 test('a move counts as committed if another request removes the group before it ends', async () => {
   const { cluster, any: node } = await Servers.start('');
   await cluster.result(node.groups.add('moved'));
-  await cluster.result(node.groups.place('moved', ['b']));
-  const [move] = await cluster.answers<unknown>([node.hosts.untilMoved('moved', {}), node.groups.remove('moved')]);
+  const [move] = await cluster.answers<unknown>([node.groups.place('moved', ['b']), node.groups.remove('moved')]);
   assert.ok(move?.status === 'rejected');
   assert.deepEqual([move.reason.code, move.reason.outcome], ['group-not-found', 'committed']);
 });

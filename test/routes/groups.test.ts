@@ -31,7 +31,7 @@ test('a repeated removal does not remove a new group with the same name', async 
   // Only one of the two commands finds the group, but both requests succeed.
   for (const answer of await Promise.all([remove('remove-1'), remove('remove-2')]))
     assert.deepEqual(answer, [200, undefined]);
-  assert.deepEqual(await remove('remove-1'), [404, 'unknown']);
+  assert.deepEqual(await remove('remove-1'), [404, 'committed']);
 
   const { gid } = (await add('add-2')).json();
   for (const key of ['remove-1', 'remove-2']) assert.deepEqual(await remove(key), [404, 'committed']);

@@ -36,7 +36,7 @@ describe('the history of a group', () => {
       const answer = await app.inject({ method, url, headers, ...(method === 'GET' ? {} : { payload: '1' }) });
       const { code, outcome, gid } = answer.json();
       // An earlier attempt with the key may have reached the former history.
-      const expected = method === 'GET' ? 'none' : 'unknown';
+      const expected = method === 'GET' || path === '/reads' ? 'none' : 'unknown';
       assert.deepEqual(
         [answer.statusCode, code, outcome, gid],
         [412, 'precondition-failed', expected, served.main.gid],

@@ -88,15 +88,12 @@ describe('requests about members and master', () => {
     assert.equal((await resize(3, '*')).statusCode, 200);
   });
 
-  it('force and timeoutMs are passed on', async (t) => {
+  it('force is passed on', async (t) => {
     const remove = t.mock.method(served.main.members, 'remove');
-    for (const query of ['force=true&timeoutMs=700', 'force=false']) await ask('DELETE', `/members/b?${query}`);
+    for (const query of ['force=true', 'force=false']) await ask('DELETE', `/members/b?${query}`);
     assert.deepEqual(
-      remove.mock.calls.map(({ arguments: [, options] }) => [options?.force, options?.timeoutMs]),
-      [
-        [true, 700],
-        [false, undefined],
-      ],
+      remove.mock.calls.map(({ arguments: [, options] }) => options?.force),
+      [true, false],
     );
   });
 
@@ -199,23 +196,6 @@ describe('requests about members and master', () => {
     assert.equal((await view('POST', '/master/transfer', { to: 'a' })).node, 'a');
     assert.equal((await view('DELETE', '/master')).node, null);
   });
-
-  for (const [method, url, body, part, name] of [
-    ['DELETE', '/master', undefined, 'master', 'release'],
-    ['POST', '/master/transfer', { to: 'a' }, 'master', 'transfer'],
-    ['PUT', '/master/lease', { leaseMs: 60_000 }, 'master', 'setLease'],
-    ['PUT', '/master/preferred', { node: 'a' }, 'master', 'prefer'],
-    ['POST', '/checkpoints', undefined, 'checkpoints', 'take'],
-    ['PATCH', '/retention', { keepInstances: 300 }, 'checkpoints', 'setRetention'],
-  ] as const) {
-    // Without a schema for its query, the route would ignore it.
-    it(`${method} ${url} takes a timeoutMs`, async (t) => {
-      const { mock } = t.mock.method(served.main[part] as unknown as Record<string, (...args: object[]) => void>, name);
-      const answer = await ask(method, `${url}?timeoutMs=50000`, body);
-      assert.ok(answer.statusCode < 300, answer.body);
-      assert.deepEqual({ ...mock.calls[0]?.arguments.at(-1) }, { timeoutMs: 50_000 });
-    });
-  }
 
   it('the preferred master can be set, shown and removed', async () => {
     for (const node of ['a', null]) {

@@ -39,7 +39,7 @@ export class ServedNode {
   node!: PaxosNode;
   /** The instance of the first value that a test writes. Earlier ones have founded the group and elected its master. */
   first = 0;
-  /** The commands that were submitted, with the options of their calls, and the options of all queries. */
+  /** The commands that were submitted, with the options of their calls, and the options of all queries. Deadlines are shown as `timeoutMs`. */
   submitted: NewCommand[] = [];
   options: (ProposeOptions | undefined)[] = [];
   reads: (ReadOptions | undefined)[] = [];
@@ -160,21 +160,29 @@ export class ServedNode {
   #record(): void {
     [this.submitted, this.options, this.reads] = [[], [], []];
     const { proposals, machines, log } = this.main;
+    const now = this.node.now.bind(this.node);
+    let startedAt = 0;
+    // A request reads the clock when it sets its deadline.
+    this.node.now = () => (startedAt = now());
+    const withTimeout = <Options extends ProposeOptions | ReadOptions>(options: Options | undefined) => {
+      const { deadline, ...others } = options ?? {};
+      return deadline === undefined ? options : ({ ...others, timeoutMs: Math.round(deadline - startedAt) } as Options);
+    };
     const submit = proposals.submit.bind(proposals);
     proposals.submit = (command, options) => {
       this.submitted.push(command);
-      this.options.push(options);
+      this.options.push(withTimeout(options));
       return submit(command, options);
     };
     const submitEach = proposals.submitEach.bind(proposals);
     proposals.submitEach = (commands, options) => {
       this.submitted.push(...commands.flatMap((each) => (each instanceof Error ? [] : [each])));
-      this.options.push(options);
+      this.options.push(withTimeout(options));
       return submitEach(commands, options);
     };
     const query = machines.query.bind(machines);
     machines.query = (name, given, options, copy) => {
-      this.reads.push(options);
+      this.reads.push(withTimeout(options));
       return query(name, given, options, copy);
     };
     const page = log.page.bind(log);

@@ -28,7 +28,10 @@ test('the code that mutants change is there once, and every listed rule has a mu
 test('the scripted test of each rare mutant exists', async () => {
   for (const mutant of [...MUTANTS, ...WORLD_MUTANTS]) {
     if (!('file' in mutant)) continue;
-    const source = await readFile(join(PROGRAM, '..', mutant.file), 'utf8');
+    const path = join(PROGRAM, '..', mutant.file);
+    let source = await readFile(path, 'utf8');
+    // Several files can run the tests of one suite.
+    if (source.includes(`from './suite.js'`)) source += await readFile(join(path, '..', 'suite.ts'), 'utf8');
     assert.ok(source.includes(`test('${mutant.test}'`), `${mutant.file} lacks the test of "${mutant.name}"`);
   }
 });

@@ -16,7 +16,7 @@ import {
 import type { Command } from '../../src/state/format/command.js';
 import { ReplicatedState } from '../../src/state/replicated-state.js';
 import { membershipAfter } from '../../src/state/system/membership.js';
-import { applyTo } from './apply.js';
+import { applyTo, valueFor } from './apply.js';
 
 const founding: Membership = {
   gid: null,
@@ -95,16 +95,16 @@ test('a membership change takes effect in the replica when the machine has appli
     ifMaster: fc.option(fc.nat({ max: 3 })),
     arrivedAtMs: fc.option(fc.constantFrom(0, 9e8), { nil: undefined }),
   });
-  const chosen = fc.tuple(change, extra, fc.nat({ max: 3 }));
+  // A faulty proposer doesn't check the idempotency key of a change.
+  const chosen = fc.tuple(change, extra, fc.nat({ max: 3 }), fc.boolean());
   fc.assert(
     fc.property(fc.array(chosen, { maxLength: 8 }), (all) => {
       const replicated = new ReplicatedState(founding, [], { limits: { keysMax: 1 } });
       let membership = founding;
-      for (const [instance, [order, more, sequence]] of all.entries()) {
+      for (const [instance, [order, more, sequence, isChecked]] of all.entries()) {
         const one = { ...command(MEMBERSHIP, Buffer.from(JSON.stringify(order)), sequence), ...more };
-        const bytes = packBatch([one], 9e8);
-        const { commands, timeMs } = readValue(bytes);
-        applyTo(replicated, instance, commands, timeMs);
+        const bytes = isChecked ? valueFor(replicated, instance, [one], 9e8) : packBatch([one], 9e8);
+        replicated.apply(instance, readValue(bytes));
         membership = membershipAfter(membership, instance, { id: 'v', bytes });
         assert.deepEqual(replicated.membership.membership, membership);
       }

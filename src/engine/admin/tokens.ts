@@ -1,11 +1,11 @@
-import { isDeepStrictEqual } from 'node:util';
 import { TOKENS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
+import { ON_ALL_SERVERS } from '../../state/system/groups.js';
 import type { StoredToken, TokensCommand } from '../../state/system/tokens.js';
-import { PaxmeshError } from '../errors.js';
 import type { Removals } from '../fleet/removals.js';
 import type { Group } from '../group/group.js';
-import type { Committed, RepeatableOptions } from '../views.js';
+import type { RequestContext } from '../request-context.js';
+import type { Committed } from '../views.js';
 
 /** The tokens that were made while the cluster runs. They are part of the state of group `main`. */
 export class Tokens {
@@ -36,33 +36,22 @@ export class Tokens {
    * Throws group-not-found. Returns false if an earlier request with the same idempotency key has already created a
    * token.
    */
-  async add(token: StoredToken, options: RepeatableOptions = {}): Promise<boolean> {
-    try {
-      await this.#propose({ op: 'add', ...token }, options);
-      return true;
-    } catch (error) {
-      const { idempotencyKey } = options;
-      const isReused = error instanceof PaxmeshError && error.code === 'idempotency-key-reused';
-      if (!isReused || idempotencyKey === undefined) throw error;
-      // Each attempt has a different digest, so a repeated request looks like another command.
-      const { digest: _, ...described } = token;
-      const first = await this.#main.proposals.outcome(idempotencyKey, options);
-      if (!isDeepStrictEqual(first.result, described)) throw error;
-      return false;
-    }
+  async add(token: StoredToken, context: RequestContext): Promise<boolean> {
+    const { replayed } = await this.#propose({ op: 'add', ...token }, context);
+    // This node may have proposed the command twice, and have missed the first answer.
+    return !replayed || this.find(token.digest) !== undefined;
   }
 
   /** Resolves when a majority of each group that the token reaches has heard of it. Throws key-not-found; see also Removals.confirm. */
-  async remove(name: string, options: RepeatableOptions = {}): Promise<void> {
-    const { instanceId, result } = await this.#propose({ op: 'remove', name }, options);
+  async remove(name: string, context: RequestContext): Promise<void> {
+    const { instanceId, result } = await this.#propose({ op: 'remove', name }, context);
     const { group } = result as Pick<StoredToken, 'group'>;
     const { added } = this.#main.replicated.groups.list;
     const reached = added.filter((each) => group === null || each.name === group);
-    const main = { places: null, movesFrom: [] };
-    await this.#removals.confirm(`the token ${name}`, instanceId, [main, ...reached], options.timeoutMs);
+    await this.#removals.confirm(`the token ${name}`, instanceId, [ON_ALL_SERVERS, ...reached], context);
   }
 
-  #propose(command: TokensCommand, { timeoutMs, idempotencyKey, client }: RepeatableOptions): Promise<Committed> {
-    return this.#main.proposals.submitSystem(TOKENS, { ...jsonDraft(command), idempotencyKey }, timeoutMs, client);
+  #propose(command: TokensCommand, context: RequestContext): Promise<Committed> {
+    return this.#main.proposals.submitSystem(TOKENS, jsonDraft(command), context);
   }
 }

@@ -9,7 +9,7 @@ import type { WorkBudget } from '../loop/work-budget.js';
 import type { Clock } from '../ports.js';
 import type { ClusterStatus } from '../services/cluster-status.js';
 import { sleep } from '../sleep.js';
-import type { GroupReport, GroupStatus, MasterView, MemberView, TimeoutOptions } from '../views.js';
+import type { GroupReport, GroupStatus, MasterView, MemberView } from '../views.js';
 
 /** After this time, a request still goes to the known host, but makes this node look for a better one. */
 const FRESH_MS: Millis = 2000;
@@ -21,7 +21,6 @@ interface Uses {
   readonly clock: Clock;
   readonly budget: WorkBudget;
   readonly leaseMs: Millis;
-  readonly timeoutMs: Millis;
   readonly cluster: Pick<ClusterStatus, 'reportsOf'>;
   main(): Group;
   /** Returns the group if this node answers for it. */
@@ -100,12 +99,12 @@ export class GroupHosts {
     return { ...status, master: notSelf(status.master) };
   }
 
-  /** Returns the status when the group has the voters that it should have, or after half of the time limit. */
-  async untilMoved(name: string, { timeoutMs = this.#node.timeoutMs }: TimeoutOptions): Promise<GroupStatus> {
+  /** Returns the status when the group has the voters that it should have, or when the clock reaches `until`. */
+  async untilMoved(name: string, until: Millis): Promise<GroupStatus> {
     const { clock } = this.#node;
     const voters = (members: readonly MemberView[]) =>
       String(members.flatMap(({ id, role }) => (role === 'voter' ? id : [])).sort());
-    for (const until = clock.now() + timeoutMs / 2; ; await sleep(clock, POLL_MS)) {
+    for (; ; await sleep(clock, POLL_MS)) {
       const status = await this.status(name).catch(partlyDone(`the move of the group ${name} has begun`));
       const hasMoved = status.gid !== null && voters(status.members) === voters(this.membersOf(name));
       if (hasMoved || clock.now() >= until) return status;

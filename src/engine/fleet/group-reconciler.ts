@@ -1,6 +1,6 @@
 // Makes the groups on this node match the list in `main`: opens those that it should host, and ends and deletes the others.
 import { messageOf } from '../../base/message-of.js';
-import type { GroupId, Millis, NodeId } from '../../core/ids.js';
+import type { GroupId, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
@@ -38,7 +38,6 @@ interface Uses {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly trace: Trace;
-  readonly timeoutMs: Millis;
   readonly running: RunningGroups;
   readonly stored: StoredGroups;
   main(): Group;
@@ -125,14 +124,14 @@ export class GroupReconciler {
 
   /** Tells `main` about the groups that `recover --group` has written into this store. */
   async #reportRecoveries(): Promise<void> {
-    const { self, stored, main, timeoutMs } = this.#node;
+    const { self, stored, main } = this.#node;
     for (const successor of await stored.ids()) {
       if (this.#listed.find(successor) !== undefined) continue;
       const predecessor = await stored.predecessorOf(successor);
       // The group may have been removed, or another server may have recovered it first.
       if (predecessor === null || this.#listed.find(predecessor.id) === undefined) continue;
       const command: GroupsCommand = { op: 'continue', id: predecessor.id, successor, node: self, at: predecessor.at };
-      await main().proposals.submitSystem(GROUPS, jsonDraft(command), timeoutMs);
+      await main().proposals.submitSystem(GROUPS, jsonDraft(command));
     }
   }
 

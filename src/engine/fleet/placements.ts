@@ -23,6 +23,7 @@ import type { Need, Placement } from '../group/group-options.js';
 import { MOVES_MAX } from '../limits.js';
 import type { MemoryBudget } from '../loop/memory-budget.js';
 import type { Clock } from '../ports.js';
+import type { RequestContext, RequestOptions } from '../request-context.js';
 import { sleep } from '../sleep.js';
 import type { Committed, ReadyCheck } from '../views.js';
 import { serversOf } from './place-groups.js';
@@ -40,7 +41,6 @@ interface Uses {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly memory: Pick<MemoryBudget, 'stateSize'>;
-  readonly timeoutMs: Millis;
   readonly goneMs: Millis | undefined;
   main(): Group;
   /** The groups on this node, by id. */
@@ -122,8 +122,8 @@ export class Placements {
   }
 
   /** Resolves when `main` has agreed on other voters. Null: all members of `main`. */
-  async set(id: GroupId, voters: Voters | null, timeoutMs: Millis): Promise<void> {
-    await this.#change(id, timeoutMs, (group) => {
+  set(id: GroupId, voters: Voters | null, context: RequestContext): Promise<Committed> {
+    return this.#change(id, context, (group) => {
       if (voters === null) {
         this.#mustFitAll(this.#machinesOf(group));
         return { places: null };
@@ -134,18 +134,21 @@ export class Placements {
   }
 
   /** Computes the change again if another one came first. */
-  async #change(id: GroupId, timeoutMs: Millis, changeOf: (group: AddedGroup) => PlacementChange): Promise<void> {
+  async #change(
+    id: GroupId,
+    context: RequestContext,
+    changeOf: (group: AddedGroup) => PlacementChange,
+  ): Promise<Committed> {
     const { clock } = this.#node;
-    for (const until = clock.now() + timeoutMs; ; ) {
+    for (;;) {
       const group = this.#find(id);
       if (group === undefined) throw new PaxmeshError('group-not-found', 'the group was removed');
       const change = { id, expects: group.version, machines: this.#machinesOf(group), ...changeOf(group) };
       try {
-        await this.#propose({ op: 'place', ...change }, timeoutMs);
-        return;
+        return await this.#propose({ op: 'place', ...change }, context);
       } catch (error) {
         const hasRaced = error instanceof PaxmeshError && error.code === 'precondition-failed';
-        if (!hasRaced || clock.now() >= until) throw error;
+        if (!hasRaced || clock.now() >= context.deadline) throw error;
       }
     }
   }
@@ -178,15 +181,16 @@ export class Placements {
       isPlaced: () => this.#find(id)?.places != null,
       isInCluster: (node) => memberOf(this.#main.tracker.current, node) !== undefined,
       addressOf: (node) => this.#addressOf(node),
-      change: (before, after, timeoutMs = this.#node.timeoutMs) =>
-        this.#change(id, timeoutMs, (group) => this.#changedBy(group, assignmentsOf(before), assignmentsOf(after))),
+      change: (before, after, context) =>
+        this.#change(id, context, (group) => this.#changedBy(group, assignmentsOf(before), assignmentsOf(after))),
+      once: (context, commit) => this.#main.proposals.once(context, commit),
       hasNews: () => this.#newsOf(id) !== null,
       report: () => {
         const news = isReporting ? null : this.#newsOf(id);
         if (news === null) return;
         isReporting = true;
         // If it fails, it's still news at the next look.
-        this.#propose(news, this.#node.timeoutMs).then(over, over);
+        this.#propose(news).then(over, over);
       },
     };
   }
@@ -340,8 +344,8 @@ export class Placements {
     return this.#main.replicated.groups.find(id);
   }
 
-  #propose(command: GroupsCommand, timeoutMs = this.#node.timeoutMs): Promise<Committed> {
-    return this.#main.proposals.submitSystem(GROUPS, jsonDraft(command), timeoutMs);
+  #propose(command: GroupsCommand, options?: RequestOptions): Promise<Committed> {
+    return this.#main.proposals.submitSystem(GROUPS, jsonDraft(command), options);
   }
 }
 

@@ -8,6 +8,7 @@ import { PaxmeshError } from '../errors.js';
 import type { Group } from '../group/group.js';
 import type { MasterTask } from '../group/tasks/master-tasks.js';
 import type { Clock } from '../ports.js';
+import { type RequestContext, shareOf } from '../request-context.js';
 import type { Calls } from '../services/calls.js';
 import { poll, sleep } from '../sleep.js';
 
@@ -20,7 +21,6 @@ interface Uses {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly calls: Calls;
-  readonly timeoutMs: Millis;
   main(): Group;
 }
 
@@ -34,18 +34,19 @@ export class Removals {
 
   /**
    * Resolves when a majority of each group has applied this instance of `main`. Throws proposal-timeout with the outcome `committed`
-   * after half of the time limit, so that the caller is still there to hear it. `what` names the removed thing.
+   * after half of the remaining time, so that the caller is still there to hear it. `what` names the removed thing.
    */
   async confirm(
     what: string,
     instance: InstanceId,
     groups: readonly HostedGroup[],
-    timeoutMs = this.#node.timeoutMs,
+    context: RequestContext,
   ): Promise<void> {
     const { clock } = this.#node;
     const aware = new Set<NodeId>();
-    for (const until = clock.now() + timeoutMs / 2; ; await sleep(clock, RETRY_MS)) {
-      const servers = await this.#unaware(instance, groups, aware);
+    for (const until = shareOf(context, clock, 1 / 2); ; await sleep(clock, RETRY_MS)) {
+      const answerMs = Math.min(ANSWER_MS, shareOf(context, clock, 1 / 2) - clock.now());
+      const servers = await this.#unaware(instance, groups, aware, answerMs);
       if (servers.length === 0) return;
       if (clock.now() < until) continue;
       const detail = `${what} was removed, but might still work on servers that have not heard of it (${servers.join(', ')}); reconnect them, or stop them and remove them from the cluster`;
@@ -74,30 +75,33 @@ export class Removals {
     const aware = new Set<NodeId>();
     await this.#unaware(Math.max(...groups.map(({ instance }) => instance)), groups, aware);
     const confirmed = groups.filter((group) => unawareOf(group, tracker.current, aware).length === 0);
-    await Promise.all(
-      confirmed.map(({ id }) => proposals.submitSystem(GROUPS, jsonDraft({ op: 'confirm', id }), this.#node.timeoutMs)),
-    );
+    await Promise.all(confirmed.map(({ id }) => proposals.submitSystem(GROUPS, jsonDraft({ op: 'confirm', id }))));
   }
 
   /** Asks the servers that aren't in `aware` yet, adds those that have the instance, and returns those that the groups still need. */
-  async #unaware(instance: InstanceId, groups: readonly HostedGroup[], aware: Set<NodeId>): Promise<readonly NodeId[]> {
+  async #unaware(
+    instance: InstanceId,
+    groups: readonly HostedGroup[],
+    aware: Set<NodeId>,
+    answerMs = ANSWER_MS,
+  ): Promise<readonly NodeId[]> {
     const { tracker } = this.#node.main();
     const ask = async (id: NodeId): Promise<void> => {
-      if (!aware.has(id) && (await this.#hasApplied(id, instance))) aware.add(id);
+      if (!aware.has(id) && (await this.#hasApplied(id, instance, answerMs))) aware.add(id);
     };
     await Promise.all(tracker.current.members.map(({ id }) => ask(id)));
     return [...new Set(groups.flatMap((group) => unawareOf(group, tracker.current, aware)))].sort();
   }
 
-  #hasApplied(id: NodeId, instance: InstanceId): Promise<boolean> {
+  #hasApplied(id: NodeId, instance: InstanceId, answerMs: Millis): Promise<boolean> {
     const { self, calls } = this.#node;
-    if (id === self) return this.#untilApplied(instance);
+    if (id === self) return this.#untilApplied(instance, answerMs);
     // A server that doesn't answer is named in the error, whatever the reason.
-    return calls.call<boolean>(id, SERVICE, instance, false, ANSWER_MS).catch(() => false);
+    return calls.call<boolean>(id, SERVICE, instance, false, answerMs).catch(() => false);
   }
 
-  #untilApplied(instance: InstanceId): Promise<boolean> {
+  #untilApplied(instance: InstanceId, withinMs = ANSWER_MS): Promise<boolean> {
     const { clock, main } = this.#node;
-    return poll(clock, () => main().log.applied >= instance, clock.now() + ANSWER_MS);
+    return poll(clock, () => main().log.applied >= instance, clock.now() + withinMs);
   }
 }

@@ -1,13 +1,16 @@
-// The master of a group, which is the node that holds the lease. Only the holder may end a lease before its time, so
-// requests to move it are sent to the holder, and are done when this node's log says so.
+// The master of a group, which is the node that holds the lease. Only the holder may end a lease before its time, so a request to
+// move it has two steps. First the log records the request against the current tenure, which gives an idempotency key something to
+// decide. Then the holder releases the lease, when it applies that record or gets a message, whichever comes first. A repeat finds
+// the same tenure in the record, so it can never end a later one.
 import type { InstanceId, Millis, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
 import { MASTER } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
-import { PaxmeshError } from '../errors.js';
+import { PaxmeshError, partlyDone } from '../errors.js';
 import { HANDOVER_MS_MAX, LAG_MAX } from '../limits.js';
+import { contextOf, type RequestContext, type RequestOptions } from '../request-context.js';
 import { poll, sleep } from '../sleep.js';
-import type { MasterView, TimeoutOptions } from '../views.js';
+import type { MasterView } from '../views.js';
 import type { GroupComponents } from './group-components.js';
 import type { GroupHealth } from './guards/group-health.js';
 import type { Proposals } from './proposals/proposals.js';
@@ -63,35 +66,63 @@ export class Master {
   }
 
   /** Resolves when the current master no longer holds the lease, or immediately if there is no master. */
-  async release({ timeoutMs }: TimeoutOptions = {}): Promise<MasterView> {
-    const { version } = this.view();
-    if (version === null) return this.view();
-    return this.#resignUntil((view) => view.version !== version, null, timeoutMs);
+  async release(options: RequestOptions = {}): Promise<MasterView> {
+    return this.#handOver(null, this.#contextOf(options));
   }
 
   /** Resolves when `to` holds the lease. Throws member-not-found, not-caught-up. */
-  async transfer(to: NodeId, { timeoutMs }: TimeoutOptions = {}): Promise<MasterView> {
-    const { tracker } = this.#group;
-    const role = memberOf(tracker.current, to)?.role;
-    if (role === undefined) throw new PaxmeshError('member-not-found', `${to} is not a member of the group`);
+  async transfer(to: NodeId, options: RequestOptions = {}): Promise<MasterView> {
+    return this.#handOver(to, this.#contextOf(options));
+  }
+
+  async #handOver(successor: NodeId | null, context: RequestContext): Promise<MasterView> {
+    // With a key, even a request that has nothing to do is recorded, or a late copy of it could move the lease of a later master.
+    if (context.idempotency === undefined && this.#isWith(successor)) return this.view();
+    const { result, replayed } = await this.#proposals.once(context, async () => {
+      if (successor !== null && !this.#isWith(successor)) this.#checkSuccessor(successor);
+      return this.#proposals.submitSystem(MASTER, jsonDraft({ op: 'hand-over', successor }), context);
+    });
+    const { version } = result as { readonly version: InstanceId | null };
+    const isDone = (view: MasterView): boolean => {
+      if (successor === null) return version === null || view.version !== version;
+      // Another node can win the free lease. The first attempt then asks that one too, but a repeat can't tell it from a later master.
+      return replayed ? view.node !== null && view.version !== version : view.node === successor;
+    };
+    return this.#resignUntil(isDone, successor, context.deadline).catch(
+      partlyDone('the master was asked to release its lease'),
+    );
+  }
+
+  /** Returns whether this voter holds the lease, or for null whether no node does. */
+  #isWith(node: NodeId | null): boolean {
     // A holder that has lost its vote keeps the lease until it runs out, but cannot get it again.
-    if (role === 'voter' && this.view().node === to) return this.view();
-    if (!tracker.liveVoters().some(({ id }) => id === to) || !this.hasCaughtUp(to)) {
-      throw new PaxmeshError('not-caught-up', `${to} must be a connected voter that has caught up with the log`);
-    }
-    return this.#resignUntil(({ node }) => node === to, to, timeoutMs);
+    return (
+      this.view().node === node && (node === null || memberOf(this.#group.tracker.current, node)?.role === 'voter')
+    );
+  }
+
+  /** Throws member-not-found, not-caught-up. */
+  #checkSuccessor(id: NodeId): void {
+    this.#checkMember(id);
+    if (!this.#group.tracker.liveVoters().some((voter) => voter.id === id) || !this.hasCaughtUp(id))
+      throw new PaxmeshError('not-caught-up', `${id} must be a connected voter that has caught up with the log`);
+  }
+
+  #checkMember(id: NodeId): void {
+    if (memberOf(this.#group.tracker.current, id) === undefined)
+      throw new PaxmeshError('member-not-found', `${id} is not a member of the group`);
   }
 
   /**
    * Called before a member loses its vote. If it is the master, the voter with most of the log gets the lease first,
    * if there is time, because the group would otherwise have no master until the lease runs out.
    */
-  async transferBeforeRemoval(id: NodeId, withinMs: Millis): Promise<void> {
+  async transferBeforeRemoval(id: NodeId, until: Millis): Promise<void> {
     const successor = this.successorOf(id);
     if (this.view().node !== id || !this.#group.tracker.isLive(id) || successor === null) return;
     const isDone = ({ node }: MasterView) => node !== null && node !== id;
     try {
-      await this.#resignUntil(isDone, successor, Math.min(withinMs, HANDOVER_MS_MAX));
+      await this.#resignUntil(isDone, successor, Math.min(until, this.#group.clock.now() + HANDOVER_MS_MAX));
     } catch (error) {
       // The member can still be removed, because its lease expires.
       if (!(error instanceof PaxmeshError)) throw error;
@@ -99,22 +130,27 @@ export class Master {
   }
 
   /** Resolves when the group has agreed on it, which is before that node is master. Throws member-not-found. */
-  async prefer(node: NodeId | null, { timeoutMs }: TimeoutOptions = {}): Promise<void> {
-    const { tracker } = this.#group;
-    if (node !== null && memberOf(tracker.current, node) === undefined) {
-      throw new PaxmeshError('member-not-found', `${node} is not a member of the group`);
-    }
-    await this.#proposals.submitSystem(MASTER, jsonDraft({ op: 'prefer', node }), timeoutMs);
+  async prefer(node: NodeId | null, options: RequestOptions = {}): Promise<void> {
+    const context = this.#contextOf(options);
+    await this.#proposals.once(context, async () => {
+      if (node !== null) this.#checkMember(node);
+      return this.#proposals.submitSystem(MASTER, jsonDraft({ op: 'prefer', node }), context);
+    });
   }
 
   /** Changes the length of the lease, at least 1000 ms. Resolves when the current lease has the new length. */
-  async setLease(leaseMs: Millis, { timeoutMs }: TimeoutOptions = {}): Promise<MasterView> {
-    const { clock, settings } = this.#group;
-    const until = clock.now() + (timeoutMs ?? settings.timeoutMs);
-    await this.#proposals.submitSystem(MASTER, jsonDraft({ op: 'set-lease', leaseMs }), timeoutMs);
-    const isDone = ({ node, leaseMs: present }: MasterView) => node === null || present === leaseMs;
-    await poll(clock, () => isDone(this.view()), until);
+  async setLease(leaseMs: Millis, options: RequestOptions = {}): Promise<MasterView> {
+    const { clock, replicated } = this.#group;
+    const context = this.#contextOf(options);
+    await this.#proposals.submitSystem(MASTER, jsonDraft({ op: 'set-lease', leaseMs }), context);
+    // Another request may have set another length since.
+    const isDone = ({ node, leaseMs: present }: MasterView) => node === null || present === replicated.master.leaseMs;
+    await poll(clock, () => isDone(this.view()), context.deadline);
     return this.view();
+  }
+
+  #contextOf(options: RequestOptions): RequestContext {
+    return contextOf(options, this.#group.clock, this.#group.settings.timeoutMs);
   }
 
   /** Renews the lease, or tries to get it. */
@@ -151,16 +187,16 @@ export class Master {
   async #resignUntil(
     isDone: (view: MasterView) => boolean,
     successor: NodeId | null,
-    withinMs: Millis = this.#group.settings.timeoutMs,
+    until: Millis,
   ): Promise<MasterView> {
     const { clock } = this.#group;
-    const until = clock.now() + withinMs;
     for (let repeatAt = clock.now(); ; ) {
       const refusal = this.#health.refusal();
       if (refusal !== null) throw refusal;
       const now = clock.now();
       if (isDone(this.view())) return this.view();
-      if (now >= until) throw new PaxmeshError('proposal-timeout', 'the master did not change in time');
+      if (now >= until)
+        throw new PaxmeshError('proposal-timeout', 'the master did not change in time', { outcome: 'committed' });
       if (now >= repeatAt) {
         this.#askToResign(successor);
         repeatAt = now + REPEAT_MS;

@@ -39,10 +39,12 @@ export class SystemChanges {
   applied(instance: InstanceId, commands: readonly Command[]): void {
     this.#updateProtocol();
     if (!commands.some(({ machine }) => machine.startsWith('$'))) return;
-    const { groupsChanged, loop, replicated } = this.#group;
+    const { clock, groupsChanged, lease, loop, replicated } = this.#group;
     if (replicated.membership.membership.version === instance) this.#updateMembers();
     if (commands.some(({ machine }) => machine === GROUPS)) groupsChanged();
     if (replicated.master.state?.renewal === instance) this.#updateMaster(instance);
+    const { handover } = replicated.master;
+    if (handover?.instance === instance) lease.release(handover.version, handover.successor, clock.now());
     this.#updateLeaseMs();
     loop.deadlines.set('tasks', 0);
   }

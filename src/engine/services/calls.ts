@@ -84,7 +84,7 @@ export class Calls {
 
 /** Returns the error of a request whose answer has not arrived. If it can write, that may have happened. */
 export function connectionLost(to: NodeId, mayWrite: boolean): PaxmeshError {
-  const detail = `the request was passed on to ${to}, and the connection ended before the answer`;
+  const detail = `the request was passed on to ${to}, and no answer came back`;
   return new PaxmeshError(mayWrite ? 'proposal-timeout' : 'catching-up', detail);
 }
 

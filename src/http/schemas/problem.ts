@@ -1,10 +1,10 @@
 // Problem documents (RFC 9457), the body of every answer that is not a success.
 import { BadCommand, type Check, orBadCommand, UnknownField } from '../../base/checks.js';
 import { suggestion } from '../../base/nearest-name.js';
-import { ERROR_CODES, type ErrorCode, PaxmeshError } from '../../engine/errors.js';
+import { ERROR_CODES, type ErrorCode, otherHistory, PaxmeshError } from '../../engine/errors.js';
 import { Type } from './type.js';
 
-export { BadCommand, ERROR_CODES, type ErrorCode, PaxmeshError };
+export { BadCommand, ERROR_CODES, type ErrorCode, otherHistory, PaxmeshError };
 
 export const PROBLEM_TYPE = 'application/problem+json; charset=utf-8';
 
@@ -26,7 +26,7 @@ export const Problem = Type.Object(
     $id: 'Problem',
     additionalProperties: true,
     description:
-      'Other members depend on the code, such as `firstKept`. `details` is what your own state machine adds to its refusal',
+      'Other members depend on the code, such as `firstKept`. `cancel` is the path at which a `DELETE` cancels the idempotency key of a request with an unknown outcome. `details` is what your own state machine adds to its refusal',
   },
 );
 
@@ -68,12 +68,4 @@ export function checked<T>(check: Check<T>, value: unknown, name: string): T {
   const result = orBadCommand(() => check(value, name));
   if (result instanceof BadCommand) throw invalidRequest(faultOf(result));
   return result;
-}
-
-/** Old positions are invalid after a restore or a recovery, or if the group was removed and added again. */
-export function otherHistory(name: string, gid: string | null): PaxmeshError {
-  // Requests that wait for the old group must not be applied to the new one.
-  if (gid === null) return new PaxmeshError('catching-up', `this node does not know the gid of group ${name} yet`);
-  const detail = `the history of group ${name} has changed, and its gid is now ${gid}`;
-  return new PaxmeshError('precondition-failed', detail, { details: { gid } });
 }

@@ -35,10 +35,6 @@ export const readHeaders = {
     enum: ['linearizable', 'local'],
   }),
 };
-/** Headers of answers to writes. */
-export const writeHeaders = {
-  'Idempotency-Replayed': header('This is the answer to an earlier request with the same key', { enum: ['true'] }),
-};
 
 export const nameParams = (what: string, bytesMax = KEY_BYTES_MAX) =>
   Type.Object({

@@ -3,15 +3,17 @@ import type { InstanceId, NodeId, StoreId } from '../../../src/core/ids.js';
 import type { Member, Membership } from '../../../src/core/membership.js';
 import type { Value } from '../../../src/core/value.js';
 import { MEMBERSHIP, touchesMembership, unpackBatch } from '../../../src/state/format/batch.js';
+import type { Command } from '../../../src/state/format/command.js';
 import { demand } from '../violation.js';
 
-type Change = Record<string, unknown> & { readonly op: string; readonly id: NodeId };
+/** `command` is the one that has the change. */
+type Change = Record<string, unknown> & { readonly op: string; readonly id: NodeId; readonly command: Command };
 
 export function membersAfter(
   before: Membership,
   instance: InstanceId,
-  value: Value,
-  onChanged: (op: string) => void,
+  value: Pick<Value, 'bytes'>,
+  onChanged: (op: string, command: Command) => void,
 ): Membership {
   if (!touchesMembership(value.bytes)) return before;
   let membership = before;
@@ -22,16 +24,19 @@ export function membersAfter(
     const voters =
       change.op === 'resize' ? Number(change['voters']) : Math.max(membership.voters ?? 3, foundersOf(change));
     membership = { gid, version: instance, members, ...(voters === 3 && change.op !== 'resize' ? {} : { voters }) };
-    onChanged(change.op === 'add' && change['replaces'] !== null ? 'replace' : change.op);
+    onChanged(change.op === 'add' && change['replaces'] !== null ? 'replace' : change.op, change.command);
   }
   return membership;
 }
 
 /** All membership changes in a value, also those without effect. */
-export function changesIn({ bytes }: Value): Change[] {
+export function changesIn({ bytes }: Pick<Value, 'bytes'>): Change[] {
   if (!touchesMembership(bytes)) return [];
-  const commands = unpackBatch(bytes).commands.filter(({ machine }) => machine === MEMBERSHIP);
-  return commands.map((command) => JSON.parse(Buffer.from(command.bytes).toString('utf8')));
+  // A command that its proposer has refused has no change in it.
+  const commands = unpackBatch(bytes).commands.filter(
+    ({ machine, done }) => machine === MEMBERSHIP && done === undefined,
+  );
+  return commands.map((command) => ({ ...JSON.parse(Buffer.from(command.bytes).toString('utf8')), command }));
 }
 
 function foundersOf(change: Change): number {

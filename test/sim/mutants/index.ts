@@ -3,6 +3,7 @@ import { CORE_MUTANTS } from './core-mutants.js';
 import { ENGINE_MUTANTS } from './engine-mutants.js';
 import type { Mutant } from './mutant.js';
 import { RARE_MUTANTS } from './rare-mutants.js';
+import { REQUEST_MUTANTS } from './request-mutants.js';
 import { SERVICE_MUTANTS } from './service-mutants.js';
 import { STATE_MUTANTS } from './state-mutants.js';
 
@@ -10,6 +11,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CORE_MUTANTS,
   ...ENGINE_MUTANTS,
   ...SERVICE_MUTANTS,
+  ...REQUEST_MUTANTS,
   ...STATE_MUTANTS,
   ...RARE_MUTANTS,
 ];

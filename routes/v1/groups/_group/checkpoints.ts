@@ -17,10 +17,10 @@ const checkpointRoutes: FastifyPluginAsync = async (app) => {
     id: 'takeCheckpoint',
     summary: 'Take a checkpoint on this node',
     description:
-      'Nodes also do this automatically. Clients can keep writing. Answers 422 if a state machine does not support snapshots.',
+      'Nodes also do this automatically. Clients can keep writing. If it takes longer than `timeoutMs`, the answer is a 504, and the node still finishes it. Answers 422 if a state machine does not support snapshots.',
     answers: { 201: ['Taken', 'Checkpoint'] },
     problems: [400, 404, 422, 503, 504],
-    handler: ({ group, query }) => group.checkpoints.take(query),
+    handler: ({ group, context }) => group.checkpoints.take(context),
   });
 
   on('GET /retention', {
@@ -37,7 +37,7 @@ const checkpointRoutes: FastifyPluginAsync = async (app) => {
       'Applies to all nodes. A node never trims beyond its newest checkpoint. Fields that you leave out keep their value.',
     body: RetentionPatch,
     answers: { 200: ['Set', 'Retention'] },
-    handler: ({ group, body, query }) => group.checkpoints.setRetention(body, query),
+    handler: ({ group, body, context }) => group.checkpoints.setRetention(body, context),
   });
 };
 

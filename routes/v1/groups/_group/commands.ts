@@ -1,6 +1,7 @@
 // Many independent commands in one request. They share instances of the log, so each costs little.
 
 import type { FastifyPluginAsync, FastifyRequest } from 'fastify';
+import type { NewCommand } from '../../../../src/engine/group/proposals/proposals.js';
 import { joined, lines } from '../../../../src/http/bodies.js';
 import { executeCommands, linesIn } from '../../../../src/http/line-calls.js';
 import { operations } from '../../../../src/http/operations.js';
@@ -27,13 +28,30 @@ const commandRoutes: FastifyPluginAsync = async (app) => {
     },
     problems: [400, 404, 409, 412, 413, 415, 422, 503, 504],
     handler: async (request, reply) => {
-      const commands = await receiveCommands(linesIn(request), app);
+      const commands = await withKeys(await receiveCommands(linesIn(request), app), request);
       const answers = await executeCommands(request, commands, proposeOptions(request), reply.byteCounter());
       reply.header('content-type', LINES_TYPE);
       return joined(answers, app.node.budget);
     },
   });
 };
+
+/**
+ * Commits the idempotency key of the whole request, and derives a key from it for each command that has none. A repeat then only applies
+ * the commands that the first attempt didn't reach. The keys of clients have no spaces, so the derived ones can't collide with them.
+ */
+async function withKeys(
+  commands: (NewCommand | Error)[],
+  { group, context }: FastifyRequest,
+): Promise<typeof commands> {
+  const { idempotency } = context;
+  if (idempotency === undefined) return commands;
+  await group.proposals.useKey(context);
+  return commands.map((command, index) => {
+    const needsKey = !(command instanceof Error) && command.idempotencyKey === undefined;
+    return needsKey ? { ...command, idempotencyKey: `${idempotency.key} line ${index}` } : command;
+  });
+}
 
 /**
  * Until the body is read, it might contain idempotency keys. But in a group that does not exist, no copy of them was

@@ -19,7 +19,7 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     summary: 'Make the master release its lease',
     description: 'Returns once the lease has been released.',
     answers: { 200: ['Released', 'Master'] },
-    handler: async (request) => masterFor(request, await request.group.master.release(request.query)),
+    handler: async (request) => masterFor(request, await request.group.master.release(request.context)),
   });
 
   on('POST /master/transfer', {
@@ -28,7 +28,8 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     body: Transfer,
     answers: { 200: ['That voter is master', 'Master'] },
     problems: [400, 404, 409, 503, 504],
-    handler: async (request) => masterFor(request, await request.group.master.transfer(request.body.to, request.query)),
+    handler: async (request) =>
+      masterFor(request, await request.group.master.transfer(request.body.to, request.context)),
   });
 
   on('GET /master/preferred', {
@@ -46,8 +47,8 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
       'length of a lease. This also happens after a `transfer`.',
     body: Preferred,
     answers: { 200: ['Set', 'Preferred'] },
-    handler: async ({ group, body: { node }, query }) => {
-      await group.master.prefer(node, query);
+    handler: async ({ group, body: { node }, context }) => {
+      await group.master.prefer(node, context);
       return { node };
     },
   });
@@ -59,7 +60,7 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     body: Lease,
     answers: { 200: ['Set', 'Master'] },
     handler: async (request) =>
-      masterFor(request, await request.group.master.setLease(request.body.leaseMs, request.query)),
+      masterFor(request, await request.group.master.setLease(request.body.leaseMs, request.context)),
   });
 };
 

@@ -2,6 +2,7 @@
 import type { FastifyPluginAsync } from 'fastify';
 import { joined, lines } from '../../../../src/http/bodies.js';
 import { answerReads, linesIn } from '../../../../src/http/line-calls.js';
+import { readOptions } from '../../../../src/http/machine-requests.js';
 import { operations, stateRead } from '../../../../src/http/operations.js';
 import { LINES_TYPE } from '../../../../src/http/schemas/batch.js';
 import { READS_BODY_BYTES_MAX, receiveReads } from '../../../../src/http/schemas/read-line.js';
@@ -26,7 +27,7 @@ const readRoutes: FastifyPluginAsync = async (app) => {
     problems: [400, 413, 415, 503],
     handler: async (request, reply) => {
       const reads = await receiveReads(linesIn(request), app);
-      const { answer, instanceId, read } = await answerReads(request, reads, request.query, reply.byteCounter());
+      const { answer, instanceId, read } = await answerReads(request, reads, readOptions(request), reply.byteCounter());
       reply.header('paxmesh-read', read).header('paxmesh-instance', instanceId).header('content-type', LINES_TYPE);
       return joined(answer, app.node.budget);
     },
