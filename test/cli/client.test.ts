@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, before, describe, test } from 'node:test';
+import { FULL } from '../../src/state/system/idempotency-keys.js';
 import { paxmesh } from '../cluster/command.js';
 
 /** Returns the headers of an answer as a node sends it. */
@@ -49,6 +50,31 @@ describe('a client command', () => {
     assert.equal(requests.at(-1)?.headers.authorization, 'Bearer hunter2');
     await paxmesh(['propose', '1', '--token', 'another'], { env });
     assert.equal(requests.at(-1)?.headers.authorization, 'Bearer another');
+  });
+
+  test('sends an idempotency key with administrative changes', async () => {
+    for (const words of ['members remove c', 'master release', 'groups set acme --members 3', 'tokens remove app']) {
+      await paxmesh([...words.split(' '), '--json'], { env });
+      assert.match(String(requests.at(-1)?.headers['idempotency-key']), /^[\da-f-]{36}$/, words);
+    }
+  });
+
+  test('deletes without a key when the group has no room for one, but never adds without one', async () => {
+    const problem = { status: 503, code: 'overloaded', detail: FULL, outcome: 'unknown', attemptOutcome: 'none' };
+    const url = await addressOf(
+      nodeServer(({ headers }, response) => {
+        if (headers['idempotency-key'] === undefined) return response.writeHead(204).end();
+        return response.writeHead(503, typeOf(503)).end(JSON.stringify(problem));
+      }),
+    );
+    const statusOf = async (words: string) => (await paxmesh([...words.split(' '), '--url', url])).status;
+    const commands = [
+      'consumers delete mails',
+      'consumers reset mails --from now',
+      'streams delete orders',
+      'propose 1',
+    ];
+    assert.deepEqual(await Promise.all(commands.map(statusOf)), [0, 0, 0, 1]);
   });
 
   test('takes no group for a backup, which has all of them', async () => {
