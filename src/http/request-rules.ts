@@ -38,6 +38,7 @@ export const EXCEPTIONS: Readonly<Record<'key' | 'deadline', Readonly<Record<str
     cancelProposal: 'its path has the key, and a repeat can only get the same answer',
   },
   deadline: {
+    backup: 'it sends the whole log, which takes as long as the client needs',
     compact: 'it copies the whole log, so its deadline only limits the wait before that',
   },
 };

@@ -63,6 +63,7 @@ describe('a client command', () => {
     const problem = { status: 503, code: 'overloaded', detail: FULL, outcome: 'unknown', attemptOutcome: 'none' };
     const url = await addressOf(
       nodeServer(({ headers }, response) => {
+        response.setHeader('paxmesh-name', 'mails');
         if (headers['idempotency-key'] === undefined) return response.writeHead(204).end();
         return response.writeHead(503, typeOf(503)).end(JSON.stringify(problem));
       }),
@@ -71,7 +72,7 @@ describe('a client command', () => {
     const commands = [
       'consumers delete mails',
       'consumers reset mails --from now',
-      'streams delete orders',
+      'streams delete mails',
       'propose 1',
     ];
     assert.deepEqual(await Promise.all(commands.map(statusOf)), [0, 0, 0, 1]);

@@ -6,12 +6,13 @@ import { eventually } from '../../cluster/node-process.js';
 import { inWorld } from '../../world/tests.js';
 import { auction } from './auction.js';
 import { call, OPS, type Site } from './site.js';
-import { testRules } from './suite.js';
+import { checkOwnLimits, testRules } from './suite.js';
 
 const { simulation, test } = inWorld();
-const ENV = { PAXMESH_TOKENS: `ops:admin:${OPS}`, PAXMESH_TIMEOUT_MS: '10000' };
+const TIMEOUT_MS = 10_000;
+const ENV = { PAXMESH_TOKENS: `ops:admin:${OPS}`, PAXMESH_TIMEOUT_MS: String(TIMEOUT_MS) };
 /** Time is simulated here, so this is only what the nodes allow themselves. */
-const slackMs = 450;
+const slackMs = 420;
 
 function siteOf(cluster: Cluster, entry: string, frozen: string, groups: Pick<Site, 'group' | 'crew'>): Site {
   const site: Site = {
@@ -32,7 +33,7 @@ function siteOf(cluster: Cluster, entry: string, frozen: string, groups: Pick<Si
       return node.id;
     },
     async freeze() {
-      for (const id of frozen) await cluster.node(id).freeze();
+      await Promise.all([...frozen].map((id) => cluster.node(id).freeze()));
       return async () => {
         for (const id of frozen) cluster.node(id).thaw();
       };
@@ -61,7 +62,7 @@ const SITES: Readonly<Record<string, (cluster: Cluster) => Promise<Site>>> = {
   },
 };
 
-testRules((name, check) =>
+function onEachSite(name: string, check: (site: Site) => Promise<void>): void {
   test(name, async () => {
     simulation.nodes.machinesFor = () => [auction()];
     for (const [where, start] of Object.entries(SITES)) {
@@ -74,5 +75,11 @@ testRules((name, check) =>
         await cluster.close();
       }
     }
-  }),
+  });
+}
+
+testRules(onEachSite);
+
+onEachSite('a request that takes no timeoutMs is answered within the timeout of its node', (site) =>
+  checkOwnLimits(site, TIMEOUT_MS + slackMs),
 );

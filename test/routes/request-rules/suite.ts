@@ -13,7 +13,8 @@ import { addressOf, call, effectsOf, hasParameter, open, type Site, send, type V
 const WRITES = OPERATIONS.filter(({ method }) => method !== 'GET');
 const KEYED = WRITES.filter(({ operationId }) => !(operationId in EXCEPTIONS.key));
 const PROTECTED = OPERATIONS.filter(({ security }) => security?.length !== 0);
-const TIMEOUT_MS = 300;
+/** Short, because a node also stops waiting for a frozen one when their link is declared dead. */
+const TIMEOUT_MS = 50;
 /** More instances than the preparations of a wait commit. */
 const AHEAD = 30;
 const SECRET = 'written-after-the-removal';
@@ -205,6 +206,8 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
     const variants: Variant[] = [];
     // The cluster must still have all its votes when servers are frozen.
     for (const each of operations) variants.push(each.operationId === 'readmitMember' ? {} : await prepare(site, each));
+    // A node that passes requests on now knows where to send them. For the other groups, it still has to search.
+    await send(site, named('getMaster'));
     const thaw = await site.freeze();
     const waiting = new Set(operations.map(({ operationId }) => operationId));
     const answers = operations.map(async (operation, at) => {
@@ -220,6 +223,24 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
     await Promise.all(answers);
     assert.deepEqual(late, []);
   });
+}
+
+/** Fails unless each operation without `timeoutMs` begins its answer within `withinMs` while servers are frozen. */
+export async function checkOwnLimits(site: Site, withinMs: number): Promise<void> {
+  const operations = OPERATIONS.filter(
+    (each) => !hasParameter(each, 'timeoutMs') && !isSocket(each) && !(each.operationId in EXCEPTIONS.deadline),
+  );
+  const thaw = await site.freeze();
+  const waiting = new Set(operations.map(({ operationId }) => operationId));
+  const answers = operations.map(async (operation) => {
+    await (await open(site, operation)).body?.cancel();
+    waiting.delete(operation.operationId);
+  });
+  await pause(withinMs);
+  const late = [...waiting];
+  await thaw();
+  await Promise.all(answers);
+  assert.deepEqual(late, []);
 }
 
 /** Returns an admin token that all servers know. */

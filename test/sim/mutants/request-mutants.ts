@@ -16,7 +16,7 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
   ofAll('a repeat is checked against the present state', { 'keys-are-looked-up-first': always }, REPEAT),
   ofAll(
     'a repeat is recognized by the spelling of its path',
-    { 'digests-ignore-the-spelling': ['params', `raw.url.split('?')[0]`] },
+    { 'digests-ignore-the-spelling': ['params', `this.#request.originalUrl.split('?')[0]`] },
     REPEAT,
   ),
   ofAll('many commands ignore the key of their request', { 'lines-have-the-key-of-their-request': skip }, CANCELLED),
@@ -41,7 +41,7 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
   ),
   ofAll(
     'the tokens are only checked for the usual spelling of a path',
-    { 'every-path-needs-a-token': [')', " || request.url.startsWith('/%'))"] },
+    { 'every-path-needs-a-token': [')', " || request.originalUrl.startsWith('/%'))"] },
     'no spelling of a path gets past the tokens',
   ),
   mutant(

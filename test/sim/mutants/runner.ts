@@ -73,6 +73,8 @@ class Judge {
   readonly #unchanged: string;
   /** The failures of seeds without a mutant, by scenario and seed. Many seeds catch several mutants. */
   readonly #controls = new Map<string, Promise<string | null>>();
+  /** The same for tests: whether each passes without a mutant. */
+  readonly #controlTests = new Map<string, Promise<boolean>>();
 
   constructor(simulator: Simulator, unchanged: string) {
     this.#simulator = simulator;
@@ -91,7 +93,9 @@ class Judge {
 
   async #runTest(mutant: ScriptedMutant, program: string): Promise<Verdict> {
     const test = `"${mutant.test}" in ${mutant.file}`;
-    if (!(await passes(mutant, this.#unchanged))) throw new Error(`${test} fails without the mutant`);
+    const control = this.#controlTests.get(test) ?? passes(mutant, this.#unchanged);
+    this.#controlTests.set(test, control);
+    if (!(await control)) throw new Error(`${test} fails without the mutant`);
     if (await passes(mutant, program)) return { type: 'SURVIVED', detail: `${test} passes` };
     return { type: 'caught', detail: `${test} fails` };
   }
