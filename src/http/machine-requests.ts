@@ -13,15 +13,14 @@ const LONG_BYTES = 1024 * 1024;
 /** What is not in the request. */
 type ProposeMore = Pick<ProposeOptions, 'waitMs'> & Pick<NewCommand, 'idempotencyKey' | 'digest'>;
 
-/** Proposes the command of a request, with its deadline and its idempotency key. Text and bytes are JSON. */
+/** Proposes the command of a request, with its deadline and its idempotency key. */
 export async function proposeTo(
   machine: string,
-  given: string | Buffer | Draft,
+  json: string | Buffer,
   request: FastifyRequest,
   more?: ProposeMore,
 ): Promise<Committed> {
-  const json = typeof given === 'string' ? Buffer.from(given) : given;
-  const draft: Draft = 'encoding' in json ? json : { encoding: 'json', bytes: json };
+  const draft: Draft = { encoding: 'json', bytes: typeof json === 'string' ? Buffer.from(json) : json };
   let command = commandIn(request, machine, draft);
   if (more !== undefined)
     command = { ...command, idempotencyKey: command.idempotencyKey ?? more.idempotencyKey, digest: more.digest };

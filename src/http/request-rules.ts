@@ -4,6 +4,7 @@
 //   deadline from `request.context`. If a step overruns it, the request is answered without waiting for that step.
 // - One idempotency key. Every write takes `Idempotency-Key`, which is part of the same context.
 // - One caller. The context names its token, and plugins/checks.ts checks that token again before a read is answered.
+//   It's also checked when the body has arrived.
 //
 // test/routes/request-rules tries each rule on each operation of openapi.yaml.
 import type { IncomingMessage } from 'node:http';
@@ -38,6 +39,7 @@ export const EXCEPTIONS: Readonly<Record<'key' | 'deadline', Readonly<Record<str
     cancelProposal: 'its path has the key, and a repeat can only get the same answer',
   },
   deadline: {
+    takeCheckpoint: 'it writes the whole state, so it only has a deadline if the caller sets one',
     backup: 'it sends the whole log, which takes as long as the client needs',
     compact: 'it copies the whole log, so its deadline only limits the wait before that',
   },
@@ -49,6 +51,8 @@ const ELAPSED_HEADER = 'paxmesh-elapsed-ms';
 const GRACE_MS = 200;
 /** Parameters that can differ between the attempts of a request. */
 const PER_ATTEMPT: ReadonlySet<string> = new Set(['timeoutMs', 'waitMs', 'route', 'gid']);
+const CHECKPOINTS_PATH = /\/v1\/groups\/[^/]+\/checkpoints$/;
+const READS_PATH = /\/v1\/groups\/[^/]+\/reads$/;
 
 interface TimeQuery {
   readonly timeoutMs?: Millis | undefined;
@@ -69,6 +73,9 @@ export interface Rules {
 /** Returns a handler that makes the context of each request, and keeps its deadline. */
 export function withRules({ id, takesKey, hasDeadline, mayWrite }: Rules, handler: Handler): Handler {
   return (request, reply) => {
+    // A client can hold its body back for a minute, so its token may have been removed since the headers were checked.
+    const refusal = request.server.tokenRefusal(request);
+    if (refusal !== null) throw refusal;
     const { node } = request.server;
     const { headers } = request.raw;
     const { timeoutMs = node.timeoutMs, waitMs = 0, watch = false } = request.query as TimeQuery;
@@ -162,8 +169,9 @@ export class PassedDeadline {
     const query = new URLSearchParams(/\?([^#]*)/.exec(raw.url ?? '')?.[1]);
     const [timeoutMs, waitMs] = ['timeoutMs', 'waitMs'].map((name) => parseInteger(query.get(name) ?? ''));
     // A read that names no limit may be one of those that have their own, such as a backup.
-    const hasLimit = timeoutMs != null || (raw.method !== 'GET' && raw.method !== 'HEAD');
-    const isLong = query.get('watch') === 'true' || pathOf(raw) === '/v1/compaction';
+    const path = pathOf(raw);
+    const hasLimit = timeoutMs != null || (isWrite(raw) && !CHECKPOINTS_PATH.test(path));
+    const isLong = query.get('watch') === 'true' || path === '/v1/compaction';
     this.#raw = raw;
     this.#timeoutMs = Math.min(timeoutMs ?? defaultMs, TIMEOUT_MS_MAX);
     this.#extraMs = hasLimit && !isLong ? Math.min(waitMs ?? 0, TIMEOUT_MS_MAX) + 2 * GRACE_MS : null;
@@ -180,6 +188,11 @@ export class PassedDeadline {
     this.#raw.headers[ELAPSED_HEADER] = String(Math.floor(performance.now() - this.#startedAt));
     return this.#extraMs === null ? null : this.leftMs + this.#extraMs;
   }
+}
+
+/** Returns whether a request can change something, for a node or a process that passes it on. */
+export function isWrite(raw: IncomingMessage): boolean {
+  return raw.method !== 'GET' && raw.method !== 'HEAD' && !READS_PATH.test(pathOf(raw));
 }
 
 function elapsedMsOf({ headers }: IncomingMessage): Millis {

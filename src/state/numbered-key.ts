@@ -7,13 +7,18 @@ export interface NumberedKey {
 /** Keys of one client come in a row, and a string that was used before is found faster in a Map. */
 let lastClient = '';
 
-/** Returns null for every other form, such as `order/007`. */
+/**
+ * Returns null for every other form, such as `order/007`. The keys of a request's lines are its own key with more text after a space,
+ * which clients can't send, so they're released together with it.
+ */
 export function numberedKey(key: string): NumberedKey | null {
   const slash = key.lastIndexOf('/');
-  const digits = key.length - slash - 1;
+  const space = key.indexOf(' ', slash);
+  const end = space < 0 ? key.length : space;
+  const digits = end - slash - 1;
   if (slash < 1 || digits === 0 || (digits > 1 && key.charCodeAt(slash + 1) === ZERO)) return null;
   let number = 0;
-  for (let index = slash + 1; index < key.length; index++) {
+  for (let index = slash + 1; index < end; index++) {
     const digit = key.charCodeAt(index) - ZERO;
     if (digit < 0 || digit > 9) return null;
     number = number * 10 + digit;

@@ -1,4 +1,4 @@
-// A master that loses its vote hands the lease over first, so that the group has a master right after the change.
+// A master that loses its vote hands the lease over, so that the group has a master right after the change.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';

@@ -67,8 +67,30 @@ test('a late repeat of a resize takes no vote from a voter that was added since'
   await cluster.join('d');
   await cluster.result(members.add({ id: 'd', url: 'http://d' }));
   await cluster.until('d votes', () => voters() === 4);
-  await resize();
+  await assert.rejects(resize(), { code: 'precondition-failed', outcome: 'committed' });
   assert.equal(voters(), 4);
+  // A new request finishes a resize, whether it was interrupted or voters were added.
+  await cluster.result(members.resize(3));
+  assert.equal(voters(), 3);
+});
+
+test('a cancelled request to take the vote of the master leaves the lease where it is', async (context) => {
+  const cluster = await Cluster.start();
+  const {
+    master,
+    others: [other = ''],
+  } = cluster;
+  const { proposals } = componentsOf(cluster.node(other).main);
+  const { version } = cluster.group(other).master.view();
+  const submitSystem = proposals.submitSystem.bind(proposals);
+  // The cancellation arrives after all checks of the request.
+  context.mock.method(proposals, 'submitSystem', async (...args: Parameters<typeof submitSystem>) => {
+    if (args[0] === MEMBERSHIP) await cluster.group(master).proposals.cancel('k');
+    return submitSystem(...args);
+  });
+  const answer = cluster.group(other).members.update(master, { role: 'observer' }, keyed(cluster.node(other), 'k'));
+  await assert.rejects(cluster.result(answer), { code: 'cancelled' });
+  assert.equal(cluster.group(other).master.view().version, version);
 });
 
 test('the steps of a change share one time limit', async () => {

@@ -114,19 +114,16 @@ export class Master {
   }
 
   /**
-   * Called before a member loses its vote. If it is the master, the voter with most of the log gets the lease first,
-   * if there is time, because the group would otherwise have no master until the lease runs out.
+   * Called after a change of the members. A master that has lost its vote hands the lease over (master-tasks.ts). This waits for that, if
+   * there is time, because the group would have no master until the lease runs out if that node were removed or switched off first.
    */
-  async transferBeforeRemoval(id: NodeId, until: Millis): Promise<void> {
-    const successor = this.successorOf(id);
-    if (this.view().node !== id || !this.#group.tracker.isLive(id) || successor === null) return;
-    const isDone = ({ node }: MasterView) => node !== null && node !== id;
-    try {
-      await this.#resignUntil(isDone, successor, Math.min(until, this.#group.clock.now() + HANDOVER_MS_MAX));
-    } catch (error) {
-      // The member can still be removed, because its lease expires.
-      if (!(error instanceof PaxmeshError)) throw error;
-    }
+  async untilWithVoter(until: Millis): Promise<void> {
+    const { clock, lease, tracker } = this.#group;
+    const holder = this.view().node;
+    const isHandingOver = lease.state?.node === null && lease.state.successor !== null;
+    if (holder === null ? !isHandingOver : !tracker.isLive(holder)) return;
+    const isDone = () => this.view().node !== null && this.#isWith(this.view().node);
+    await poll(clock, isDone, Math.min(until, clock.now() + HANDOVER_MS_MAX));
   }
 
   /** Resolves when the group has agreed on it, which is before that node is master. Throws member-not-found. */

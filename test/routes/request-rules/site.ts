@@ -1,5 +1,7 @@
 // Sends the example of any operation of openapi.yaml to a cluster, and finds out what that has changed.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import http from 'node:http';
 import { type Operation, resolve } from '../../openapi.js';
 
 export const OPS = 'a-token-of-the-settings';
@@ -69,8 +71,7 @@ export function addressOf(site: Site, operation: Operation, { parameters = {}, s
   return `${site.url}${spelling?.(path) ?? path}?${query}`;
 }
 
-/** Resolves when the headers of the answer have arrived. */
-export function open(site: Site, operation: Operation, variant: Variant = {}): Promise<Response> {
+function requestOf(operation: Operation, variant: Variant) {
   const [type, content] = Object.entries(operation.requestBody?.content ?? {})[0] ?? [];
   const { key, token = OPS, body = content && (content.example ?? resolve(content.schema).examples?.[0]) } = variant;
   const headers = {
@@ -79,7 +80,29 @@ export function open(site: Site, operation: Operation, variant: Variant = {}): P
     ...(type !== undefined && { 'content-type': type === '*/*' ? 'application/json' : type }),
   };
   const text = type === 'application/x-ndjson' ? String(body) : JSON.stringify(body);
-  return fetch(addressOf(site, operation, variant), { method: operation.method, headers, body: text ?? null });
+  return { method: operation.method, headers, body: text ?? null };
+}
+
+/** Resolves when the headers of the answer have arrived. */
+export function open(site: Site, operation: Operation, variant: Variant = {}): Promise<Response> {
+  return fetch(addressOf(site, operation, variant), requestOf(operation, variant));
+}
+
+/** Sends a request without its body. The returned function sends that, and resolves with the status. */
+export function sendHead(site: Site, operation: Operation, token: string): () => Promise<number | undefined> {
+  const { method, headers, body } = requestOf(operation, { token });
+  const length = { 'content-length': Buffer.byteLength(body) };
+  const request = http.request(addressOf(site, operation), {
+    method,
+    headers: { ...headers, ...length },
+    agent: false,
+  });
+  const answered = once(request, 'response') as Promise<[http.IncomingMessage]>;
+  request.flushHeaders();
+  return async () => {
+    request.end(body);
+    return (await answered)[0].resume().statusCode;
+  };
 }
 
 export async function send(site: Site, operation: Operation, variant: Variant = {}): Promise<Answer> {

@@ -8,7 +8,7 @@ import { EXCEPTIONS } from '../../../src/http/request-rules.js';
 import { pause } from '../../cluster/node-process.js';
 import { OPERATIONS, type Operation } from '../../openapi.js';
 import { cleanUp, holdLock, prepare } from './preparations.js';
-import { addressOf, call, effectsOf, hasParameter, open, type Site, send, type Variant } from './site.js';
+import { addressOf, call, effectsOf, hasParameter, open, type Site, send, sendHead, type Variant } from './site.js';
 
 const WRITES = OPERATIONS.filter(({ method }) => method !== 'GET');
 const KEYED = WRITES.filter(({ operationId }) => !(operationId in EXCEPTIONS.key));
@@ -175,6 +175,22 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
       404,
       'the lock was taken',
     );
+  });
+
+  test('a request whose body arrives after its token was removed has no effect', async (site) => {
+    const token = await newToken(site, 'leaving');
+    const finishers = WRITES.filter(({ requestBody }) => requestBody !== undefined).map((operation) => {
+      return { operationId: operation.operationId, finish: sendHead(site, operation, token) };
+    });
+    await pause(1000);
+    await call(site, 'DELETE /v1/tokens?name=leaving');
+    const [, effects] = await effectsOf(site, async () => {
+      for (const { operationId, finish } of finishers) {
+        // Only the tokens of the settings can add others.
+        assert.equal(await finish(), operationId === 'addToken' ? 403 : 401, operationId);
+      }
+    });
+    assert.deepEqual(effects, []);
   });
 
   test('a feed or a watch gets nothing after its token was removed', async (site) => {

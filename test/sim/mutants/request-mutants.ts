@@ -28,6 +28,11 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
   ofAll('a step can overrun the deadline', { 'requests-have-a-deadline': always }, DEADLINE),
   ofAll('a node waits for a frozen one without a limit', { 'passed-requests-have-a-deadline': skip }, DEADLINE),
   ofAll('a token is only checked before a wait', { 'reads-check-their-token-again': always }, WAIT),
+  ofAll(
+    'a token is only checked before the body',
+    { 'late-bodies-check-their-token': never },
+    'a request whose body arrives after its token was removed has no effect',
+  ),
   ofAll('a removed token takes a lock', { 'waiters-check-their-token-again': [' && refusal === null', ''] }, WAIT),
   ofAll(
     'a write that has committed checks its token again',

@@ -1,5 +1,6 @@
 // Checkpoints of this node, and the retention of the group.
 import type { FastifyPluginAsync } from 'fastify';
+import { NEVER } from '../../../../src/core/ids.js';
 import { operations } from '../../../../src/http/operations.js';
 import { RetentionPatch } from '../../../../src/http/schemas/checkpoint.js';
 
@@ -17,10 +18,11 @@ const checkpointRoutes: FastifyPluginAsync = async (app) => {
     id: 'takeCheckpoint',
     summary: 'Take a checkpoint on this node',
     description:
-      'Nodes also do this automatically. Clients can keep writing. If it takes longer than `timeoutMs`, the answer is a 504, and the node still finishes it. Answers 422 if a state machine does not support snapshots.',
+      'Nodes also do this automatically. Clients can keep writing. The request only has a time limit if you set `timeoutMs`, and the node finishes the checkpoint even after that. Answers 422 if a state machine does not support snapshots.',
     answers: { 201: ['Taken', 'Checkpoint'] },
     problems: [400, 404, 422, 503, 504],
-    handler: ({ group, context }) => group.checkpoints.take(context),
+    handler: ({ group, context, query }) =>
+      group.checkpoints.take(query.timeoutMs === undefined ? { deadline: NEVER } : context),
   });
 
   on('GET /retention', {

@@ -7,7 +7,7 @@ import { executeCommands, linesIn } from '../../../../src/http/line-calls.js';
 import { operations } from '../../../../src/http/operations.js';
 import { batchBodyBytesMax, LINES_TYPE } from '../../../../src/http/schemas/batch.js';
 import { receiveCommands } from '../../../../src/http/schemas/command-line.js';
-import { ProposalQuery, proposeOptions } from '../../../../src/http/schemas/proposal.js';
+import { Idempotency, ProposalQuery, proposeOptions, releaseIn } from '../../../../src/http/schemas/proposal.js';
 import { Type } from '../../../../src/http/schemas/type.js';
 
 const commandRoutes: FastifyPluginAsync = async (app) => {
@@ -17,6 +17,7 @@ const commandRoutes: FastifyPluginAsync = async (app) => {
     description:
       'Each line is one command: `value`, and optionally `machine` (default `log`), `version`, `encoding`, `idempotencyKey`, `release`, `ifMaster` and `ifLock`, which mean the same as the headers of a single proposal. The response has a line for each command, in the same order. A command that fails does not affect the others. Once the response reaches 64 MiB, or what the node has memory for, the remaining commands are answered with `result-not-kept`, though they were applied.',
     query: ProposalQuery,
+    headers: Type.Object(Idempotency),
     bodyLimit: batchBodyBytesMax(app.limits.valueBytesMax),
     body: { content: { [LINES_TYPE]: Type.String({ description: 'At most 10,000 lines' }) } },
     config: { role: 'write', isAboutKey: mayHaveKeys, receive: lines },
@@ -42,11 +43,11 @@ const commandRoutes: FastifyPluginAsync = async (app) => {
  */
 async function withKeys(
   commands: (NewCommand | Error)[],
-  { group, context }: FastifyRequest,
+  { group, context, raw }: FastifyRequest,
 ): Promise<typeof commands> {
   const { idempotency } = context;
   if (idempotency === undefined) return commands;
-  await group.proposals.useKey(context);
+  await group.proposals.useKey(context, releaseIn(raw.headers));
   return commands.map((command, index) => {
     const needsKey = !(command instanceof Error) && command.idempotencyKey === undefined;
     return needsKey ? { ...command, idempotencyKey: `${idempotency.key} line ${index}` } : command;

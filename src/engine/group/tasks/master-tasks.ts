@@ -195,16 +195,20 @@ export function reconcileMembers(
   };
   /** Whether the voters know the last change. The founders need no proof that they know each other. */
   const isKnown = () => tracker.current.version <= 0 || isLearned(tracker.current, logCache.lastChosen);
+  const hasVote = () => memberOf(tracker.current, self)?.role === 'voter';
   const hasWork = (): boolean => {
     const { current } = tracker;
     if (current.gid === null) return false;
     return (
       !isKnown() ||
+      !hasVote() ||
       current.members.some((member) => (member.role === 'standby' ? placement === null : mayChange(member, tracker))) ||
       (placement !== null && changesOfMain(placement.members()).length > 0)
     );
   };
   const look = (_now: Millis, isFirst: boolean) => {
+    // A request takes the vote before the lease moves, so that one that is refused or cancelled leaves the master alone.
+    if (!hasVote()) return master.resign(master.successorOf(self));
     // A learner that holds an old mark may lack everything since.
     if (isFirst) mark = NOT_YET;
     const own = ++looks;
