@@ -3,8 +3,8 @@
 // - One deadline. `timeoutMs` is for the whole request, including the time in other nodes that have passed it on. Each step gets the
 //   deadline from `request.context`. If a step overruns it, the request is answered without waiting for that step.
 // - One idempotency key. Every write takes `Idempotency-Key`, which is part of the same context.
-// - One caller. The context names its token, and plugins/checks.ts checks that token again before a read is answered.
-//   It's also checked when the body has arrived.
+// - One caller. The context names its token, which is checked with the headers, again when the body has arrived, and a third time
+//   before a read is answered (plugins/checks.ts).
 //
 // test/routes/request-rules tries each rule on each operation of openapi.yaml.
 import type { IncomingMessage } from 'node:http';
