@@ -51,8 +51,6 @@ const ELAPSED_HEADER = 'paxmesh-elapsed-ms';
 const GRACE_MS = 200;
 /** Parameters that can differ between the attempts of a request. */
 const PER_ATTEMPT: ReadonlySet<string> = new Set(['timeoutMs', 'waitMs', 'route', 'gid']);
-const CHECKPOINTS_PATH = /\/v1\/groups\/[^/]+\/checkpoints$/;
-const READS_PATH = /\/v1\/groups\/[^/]+\/reads$/;
 
 interface TimeQuery {
   readonly timeoutMs?: Millis | undefined;
@@ -112,7 +110,7 @@ function inTime(answer: Promise<unknown>, withinMs: Millis, mayWrite: boolean, r
 function lateError(mayWrite: boolean): PaxmeshError {
   return mayWrite
     ? new PaxmeshError('proposal-timeout', 'the request was not finished in time, and might still take effect')
-    : new PaxmeshError('catching-up', 'the answer was not ready in time; try again, or allow more with timeoutMs');
+    : new PaxmeshError('catching-up', 'the answer was not ready in time; try again, or raise timeoutMs');
 }
 
 /** Resolves like `wait`, which `waitMs` limits. Its time doesn't count towards the deadline of the steps after it. */
@@ -168,10 +166,9 @@ export class PassedDeadline {
   constructor(raw: IncomingMessage, defaultMs: Millis) {
     const query = new URLSearchParams(/\?([^#]*)/.exec(raw.url ?? '')?.[1]);
     const [timeoutMs, waitMs] = ['timeoutMs', 'waitMs'].map((name) => parseInteger(query.get(name) ?? ''));
-    // A read that names no limit may be one of those that have their own, such as a backup.
-    const path = pathOf(raw);
-    const hasLimit = timeoutMs != null || (isWrite(raw) && !CHECKPOINTS_PATH.test(path));
-    const isLong = query.get('watch') === 'true' || path === '/v1/compaction';
+    // A read without `timeoutMs` may have a limit of its own, as a backup does. See EXCEPTIONS for the writes.
+    const hasLimit = timeoutMs != null || (isWrite(raw) && groupPathOf(raw).rest !== 'checkpoints');
+    const isLong = query.get('watch') === 'true' || pathOf(raw) === '/v1/compaction';
     this.#raw = raw;
     this.#timeoutMs = Math.min(timeoutMs ?? defaultMs, TIMEOUT_MS_MAX);
     this.#extraMs = hasLimit && !isLong ? Math.min(waitMs ?? 0, TIMEOUT_MS_MAX) + 2 * GRACE_MS : null;
@@ -192,7 +189,13 @@ export class PassedDeadline {
 
 /** Returns whether a request can change something, for a node or a process that passes it on. */
 export function isWrite(raw: IncomingMessage): boolean {
-  return raw.method !== 'GET' && raw.method !== 'HEAD' && !READS_PATH.test(pathOf(raw));
+  return raw.method !== 'GET' && raw.method !== 'HEAD' && groupPathOf(raw).rest !== 'reads';
+}
+
+/** Splits a path below a group. The rest can look like such a path again, because the name of a key can contain slashes. */
+function groupPathOf(raw: IncomingMessage): { readonly group: string; readonly rest: string } {
+  const [, group = MAIN, rest = ''] = /\/v1\/groups\/([^/]+)\/(.+)$/s.exec(pathOf(raw)) ?? [];
+  return { group, rest };
 }
 
 function elapsedMsOf({ headers }: IncomingMessage): Millis {
@@ -205,14 +208,11 @@ function elapsedMsOf({ headers }: IncomingMessage): Millis {
  * `cancel` has the path at which the key can be cancelled. A key belongs to the group that commits it, and that is `main` for tokens,
  * for groups and for their placement, which includes all changes of their members but a readmission. `mount`: the prefix of the API.
  */
-export function forKeyedWrite(
-  error: PaxmeshError,
-  { method, url, headers }: IncomingMessage,
-  mount = '',
-): PaxmeshError {
+export function forKeyedWrite(error: PaxmeshError, raw: IncomingMessage, mount = ''): PaxmeshError {
   const problem = error.forKey();
   if (problem.outcome !== 'unknown') return problem;
-  const [, group = MAIN, rest = ''] = /\/v1\/groups\/([^/]+)\/(.+)$/s.exec(pathOf({ url })) ?? [];
+  const { method, headers } = raw;
+  const { group, rest } = groupPathOf(raw);
   const isPlacement = /^members(\/|$)/.test(rest) && !(method === 'POST' && rest.endsWith('/readmit'));
   const key = encodeURIComponent(String(headers['idempotency-key']));
   // Clients remove the segments `.` and `..` from a path, so such a key goes into the query.
