@@ -1,6 +1,5 @@
 // Checkpoints of this node, and the retention of the group.
 import type { FastifyPluginAsync } from 'fastify';
-import { NEVER } from '../../../../src/core/ids.js';
 import { operations } from '../../../../src/http/operations.js';
 import { RetentionPatch } from '../../../../src/http/schemas/checkpoint.js';
 
@@ -22,7 +21,7 @@ const checkpointRoutes: FastifyPluginAsync = async (app) => {
     answers: { 201: ['Taken', 'Checkpoint'] },
     problems: [400, 404, 422, 503, 504],
     handler: ({ group, context, query }) =>
-      group.checkpoints.take(query.timeoutMs === undefined ? { deadline: NEVER } : context),
+      group.checkpoints.take(query.timeoutMs === undefined ? { deadline: Number.POSITIVE_INFINITY } : context),
   });
 
   on('GET /retention', {
