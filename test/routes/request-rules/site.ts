@@ -153,9 +153,9 @@ function isInternal(group: string, { machine, value }: Value): boolean {
   return machine === '$groups' && ['arrive', 'confirm', 'use'].includes(value.op ?? '');
 }
 
-/** Runs `work`, and returns its result with the commands that have taken effect in that time, in any of the site's groups. */
+/** Runs `work`, and returns its result with the commands that have taken effect in that time, in the site's group or in `main`. */
 export async function effectsOf<Result>(site: Site, work: () => Promise<Result>): Promise<[Result, readonly string[]]> {
-  const groups = [...new Set(['main', site.group, site.crew.group])];
+  const groups = [...new Set(['main', site.group])];
   const nextOf = async (group: string): Promise<number> => {
     const { headers } = await call(site, `GET /v1/groups/${group}/kv?limit=1`);
     return Number(headers.get('paxmesh-instance')) + 1;

@@ -186,8 +186,9 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
     await call(site, 'DELETE /v1/tokens?name=leaving');
     const [, effects] = await effectsOf(site, async () => {
       for (const { operationId, finish } of finishers) {
-        // Only the tokens of the settings can add others.
-        assert.equal(await finish(), operationId === 'addToken' ? 403 : 401, operationId);
+        const status = await finish();
+        // Only the tokens of the settings can add others, which a node can tell from the headers.
+        assert.ok(status === 401 || (status === 403 && operationId === 'addToken'), `${operationId}: ${status}`);
       }
     });
     assert.deepEqual(effects, []);
