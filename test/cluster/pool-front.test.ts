@@ -81,9 +81,22 @@ test('the answers of a pool only name a tenant to a token that can see it', asyn
     [true, false],
   );
   assert.match((await answerTo(misfit.url, '/readyz'))[1], /^(?!.*secretcorp).*process\/settings/);
-  await holder.freeze();
-  await eventually('the process refuses requests itself', () => namesTenant(misfit.url, '/v1/groups/main', ops));
-  assert.equal(await namesTenant(misfit.url, '/v1/groups/main'), false);
+  // Its refusals give that reason from when a request to a frozen process has failed until a probe has too, so this can take several tries.
+  const read = '/v1/groups/main/kv?timeoutMs=100';
+  await eventually('the process refuses a request with that reason', async () => {
+    await holder.freeze();
+    // The process would otherwise take the node when the claim expires.
+    await pool.onClaim('a', 'PERSIST');
+    await answerTo(misfit.url, read);
+    const [toOperator, toAnybody] = await Promise.all([
+      namesTenant(misfit.url, read, ops),
+      namesTenant(misfit.url, read),
+    ]);
+    assert.equal(toAnybody, false);
+    holder.thaw();
+    await eventually('the check fails again', () => namesTenant(misfit.url, '/readyz', ops));
+    return toOperator;
+  });
 });
 
 test('feeds that are passed on end with a reason, and web pages can read why no node answers', async (t) => {
