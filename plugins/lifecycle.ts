@@ -4,7 +4,7 @@ import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timer
 import { setTimeout as pause } from 'node:timers/promises';
 import type { FastifyReply } from 'fastify';
 import fp from 'fastify-plugin';
-import { PaxmeshError } from '../src/engine/errors.js';
+import { LastCopy, PaxmeshError } from '../src/engine/errors.js';
 import { watchClient } from '../src/http/http-socket.js';
 import { CONNECTION_GRACE_MS, DRAIN_MS_MAX, HANDOVER_MS_MAX } from '../src/http/limits.js';
 
@@ -71,10 +71,13 @@ export default fp(
     });
     let idle: NodeJS.Timeout | undefined;
     let late: NodeJS.Timeout | undefined;
+    let lastCopy: string | null = null;
     app.addHook('preClose', async () => {
       const handoverMs = app.pool === undefined ? HANDOVER_MS_MAX : POOL_HANDOVER_MS;
       const hasLeft = await app.node.leave(handoverMs);
       await app.node.drain(DRAIN_MS_MAX, hasLeft ? handoverMs : 0);
+      if (app.pool === undefined) lastCopy = app.node.lastCopy;
+      if (lastCopy !== null) app.log.error({ note: 'last-copy', detail: lastCopy }, 'last-copy');
       lifecycle.wakeAll();
       if (hasClients) await pause(LINGER_MS);
       // The server closes idle connections only once. Others become idle later.
@@ -84,6 +87,8 @@ export default fp(
     app.addHook('onClose', async () => {
       clearInterval(idle);
       clearTimeout(late);
+      // Fastify still runs the remaining hooks.
+      if (lastCopy !== null) throw new LastCopy(lastCopy);
     });
   },
   { name: 'lifecycle' },

@@ -43,16 +43,19 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
       await appServer.end();
       // What the app writes when a client has left still reaches the cluster.
       appServer.endUpgraded();
-      await runtime.close();
-      const done = new Promise((resolve) => closeServer(resolve));
-      server.closeAllConnections();
-      await done;
-      forgetSignals();
+      try {
+        await runtime.close();
+      } finally {
+        const done = new Promise((resolve) => closeServer(resolve));
+        server.closeAllConnections();
+        await done;
+        forgetSignals();
+      }
     })();
     return closed;
   };
   server.close = (done) => {
-    void close().then(() => done?.());
+    void close().then(() => done?.(), done);
     return server;
   };
   appServer.isAttaching = true;

@@ -1,4 +1,6 @@
 // Closes all servers with a node when the process gets a signal to end. Does nothing if the app handles the signal itself.
+import { messageOf } from '../base/message-of.js';
+
 const SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM'];
 
 const REPEATED_MS = 1000;
@@ -53,7 +55,11 @@ async function end(signal: NodeJS.Signals): Promise<void> {
   setTimeout(() => {
     for (const each of SIGNALS) process.off(each, ignore);
   }, REPEATED_MS);
-  await Promise.all(Array.from(open, (close) => close()));
+  for (const result of await Promise.allSettled(Array.from(open, (close) => close()))) {
+    if (result.status === 'fulfilled') continue;
+    process.stderr.write(`paxmesh: ${messageOf(result.reason)}\n`);
+    process.exitCode = 1;
+  }
   process.exit();
 }
 

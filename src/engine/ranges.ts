@@ -30,6 +30,11 @@ export function without(ranges: readonly InstanceRange[], removed: readonly Inst
   );
 }
 
+/** Returns the parts of `ranges` that `others` include, too. */
+export function common(ranges: readonly InstanceRange[], others: readonly InstanceRange[]): readonly InstanceRange[] {
+  return without(ranges, without(ranges, others));
+}
+
 /** Returns the range of these consecutive entries, or none if there are no entries. */
 export function rangesOf(entries: readonly { readonly instance: InstanceId }[]): readonly InstanceRange[] {
   return entries.slice(0, 1).map(({ instance }) => ({ first: instance, end: instance + entries.length }));

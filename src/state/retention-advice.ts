@@ -34,9 +34,9 @@ export function retentionAdvice(state: ReplicatedState, group: string, keptBytes
 function gainOfDeleting(state: ReplicatedState, retention: Retention): string {
   const { marks, skipped } = state.metadata;
   const next = state.features.secondOldestValue(STREAM);
-  const byLimits = marks.firstWanted(retention);
+  const byLimits = marks.expiredBefore(retention);
   const end = next === undefined ? byLimits : Math.min(byLimits, skipped.numberOf(next.instance));
-  const size = sizeOf(Math.max(1, marks.bytesIn([{ first: state.firstWanted(), end }], 'diskBytes')));
+  const size = sizeOf(Math.max(1, marks.bytesIn([{ first: state.expiredBefore(), end }], 'diskBytes')));
   return end < byLimits ? `only about ${size}, because ${JSON.stringify(next?.name)} holds the rest` : `about ${size}`;
 }
 

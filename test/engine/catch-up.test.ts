@@ -94,7 +94,7 @@ test('a server replays a long log if it cannot get the checkpoint', async () => 
   const cluster = await withoutC();
   await post(cluster, 70, MEGABYTE);
   await takeCheckpoints(cluster);
-  for (const id of ['a', 'b']) cluster.damageCheckpoints(id);
+  cluster.isLost = ({ message }) => message.type === 'block';
   await catchUp(cluster, 25_000);
   assert.equal(hasInstalled(cluster), false);
 });

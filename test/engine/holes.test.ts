@@ -5,6 +5,7 @@ import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import type { InstanceId, NodeId } from '../../src/core/ids.js';
 import { LAG_BELIEF_MS } from '../../src/core/limits.js';
+import { holesIn } from '../../src/engine/group/kept-log/gaps.js';
 import { damageOf } from '../../src/engine/offline/check-store.js';
 import { pageOf } from '../../src/features/streams/reading.js';
 import type { Stream } from '../../src/features/streams/streams.js';
@@ -56,9 +57,9 @@ async function grown() {
   return { cluster, first };
 }
 
-/** Starts a node with an empty disk, and lets it install that checkpoint, but learn nothing after it. */
+/** Starts a node with an empty disk, and lets it install that checkpoint, but learn nothing after it. a can't repair its log. */
 async function startOutdated(cluster: Cluster, id: NodeId): Promise<void> {
-  cluster.isLost = ({ to, message }) => to === id && message.type === 'teach';
+  cluster.isLost = (sent) => (sent.to === id && sent.message.type === 'teach') || (sent.to === 'a' && hasEntries(sent));
   await cluster.wipe(id);
   await cluster.until(`${id} has the state`, () => cluster.disk(id).checkpoint >= 0);
   assert.equal(cluster.group(id).members.list().members.length, 1);
@@ -110,6 +111,7 @@ test('the only voter that still has its disk reports no loss while another node 
   await cluster.join('d');
   await cluster.result(cluster.group('b').members.add({ id: 'd', url: 'http://d', role: 'voter' }));
   await cluster.until('d has the value', () => cluster.disk('d').record(first + 5) !== undefined);
+  await cluster.until('d has a longer log', () => cluster.disk('d').last > cluster.disk('a').last);
   cluster.isLost = ({ message }) => message.type === 'teach';
   for (const id of ['b', 'c']) await cluster.wipe(id, 'stopped');
   for (const id of ['a', 'b', 'c']) await cluster.startNode(id);
@@ -216,20 +218,22 @@ test('a lost instance is readable again when a member has it, and every node sto
   }
 });
 
-test('a new node copies the values before a damaged record while a member that might have it is down', async () => {
+test('a copy waits at a damaged record while a member that might have it is down, and says so', async () => {
   const { cluster, first } = await trimmed();
   await damage(cluster, ['a'], first + 5);
   cluster.isLost = hasEntries;
   await renew(cluster, 'c');
   cluster.kill('b');
   cluster.isLost = () => false;
-  await cluster.until('c has the older values', () => cluster.disk('c').record(first) !== undefined);
+  await cluster.until('c has the newer values', () => cluster.disk('c').first === first + 6);
+  await cluster.run(5000);
+  assert.deepEqual([cluster.disk('c').first, holesIn(cluster.disk('c').variables)], [first + 6, []]);
   assert.equal(await answerFor(cluster, 'c', first + 5), 'catching-up');
   assert.doesNotMatch(warningsOf(cluster, 'c'), /values-lost/);
   const why = () => cluster.group('c').ready().at(-1)?.detail ?? '';
   await cluster.until('c names b', () => why().includes('only on members that are down (b)'));
   await cluster.startNode('b');
-  await cluster.until('c has filled the hole', () => cluster.disk('c').record(first + 5) !== undefined);
+  await cluster.until('c has all values', () => cluster.disk('c').first <= first);
 });
 
 test('a hole only has the instances that every member lacks', async () => {

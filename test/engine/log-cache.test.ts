@@ -89,10 +89,10 @@ test('an installed checkpoint replaces the log up to its instance', async () => 
   recent.begin(0, 0, 0);
   recent.push(entry(0));
   recent.installed(100);
-  assert.deepEqual([recent.firstKept, recent.lastChosen], [101, 100]);
+  assert.deepEqual([recent.logStart, recent.lastChosen], [101, 100]);
   assert.deepEqual(await recent.read(0, 10, 10), []);
   recent.push(entry(101));
   assert.equal((await recent.read(101, 10, 10)).length, 1);
   recent.installed(50);
-  assert.deepEqual([recent.firstKept, recent.lastChosen], [101, 101], 'an older one changes nothing');
+  assert.deepEqual([recent.logStart, recent.lastChosen], [101, 101], 'an older one changes nothing');
 });

@@ -105,9 +105,9 @@ for (const request of ['remove', 'replace'] as const) {
     const { members } = cluster.group('a');
     for (const id of ['d', 'e']) await cluster.join(id);
     await cluster.result(members.add({ id: 'd', url: 'http://d', role: 'observer' }));
-    const { copies, proposals, tracker } = componentsOf(cluster.node('a').main);
+    const { copyTracker, proposals, tracker } = componentsOf(cluster.node('a').main);
     const submitSystem = proposals.submitSystem.bind(proposals);
-    context.mock.method(copies, 'mayRemove', () => tracker.current.members.some(({ isLeaving }) => isLeaving));
+    context.mock.method(copyTracker, 'mayRemove', () => tracker.current.members.some(({ isLeaving }) => isLeaving));
     context.mock.method(proposals, 'submitSystem', (...args: Parameters<typeof submitSystem>) => {
       const isRemoval = Buffer.from(args[1].bytes).includes('"op":"remove"');
       return isRemoval ? Promise.reject(new PaxmeshError('overloaded', 'try again later')) : submitSystem(...args);

@@ -356,11 +356,11 @@ test('a forced removal from a group counts as committed if its second step races
   const servers = await Servers.start('');
   await servers.add(1, ['a', 'b', 'c']);
   const group = servers.group('g0', 'a') as Group;
-  const { copies, proposals } = componentsOf(group);
+  const { copyTracker, proposals } = componentsOf(group);
   // The member seems to be needed, so the master leaves its removal to the request.
   for (const id of 'bc')
-    context.mock.method(componentsOf(servers.group('g0', id) as Group).copies, 'canDoWithout', () => false);
-  context.mock.method(copies, 'canDoWithout', () => false);
+    context.mock.method(componentsOf(servers.group('g0', id) as Group).copyTracker, 'canDoWithout', () => false);
+  context.mock.method(copyTracker, 'canDoWithout', () => false);
   context.mock.method(proposals, 'submitSystem', () => {
     context.mock.method(proposals, 'submitSystem', () =>
       Promise.reject(new PaxmeshError('overloaded', 'try again later')),

@@ -51,7 +51,8 @@ test('a late repeat of a forced removal does not force the removal of a later me
   await remove();
   await cluster.result(members.add(observer('d')));
   // The new member is still needed, so it stays after a removal without force.
-  for (const id of 'abc') context.mock.method(componentsOf(cluster.node(id).main).copies, 'mayRemove', () => false);
+  for (const id of 'abc')
+    context.mock.method(componentsOf(cluster.node(id).main).copyTracker, 'mayRemove', () => false);
   await cluster.result(members.remove('d'));
   await remove();
   assert.equal(idsIn(cluster), 'abcd');

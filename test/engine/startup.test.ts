@@ -23,7 +23,7 @@ const stored = (
 test('an empty store starts at instance 0 and may vote', () => {
   assert.deepEqual(startingPoint(stored(null), null), {
     open: 0,
-    firstReadable: 0,
+    logStart: 0,
     through: -1,
     formerOpen: 0,
     vote: null,
@@ -47,7 +47,7 @@ test('a node with a missing entry learns it again before it votes', () => {
   const damage = [{ instance: 4, hidesVote: false, detail: 'checksum' }];
   assert.deepEqual(startingPoint(stored(record(6, true), damage), null), {
     open: 4,
-    firstReadable: 0,
+    logStart: 0,
     through: 6,
     formerOpen: 7,
     vote: null,

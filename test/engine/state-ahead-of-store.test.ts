@@ -191,7 +191,7 @@ async function withOlderCheckpoint() {
   const values = await post(cluster, 30);
   await cluster.run(100);
   const own = await cluster.result(cluster.group('c').checkpoints.take());
-  await cluster.result(componentsOf(cluster.node('c').main).copier.freeSpace(own.instanceId));
+  await cluster.result(componentsOf(cluster.node('c').main).storedLog.trim(own.instanceId));
   cluster.kill('c');
   cluster.damageCheckpoints('c');
   cluster.isLost = ({ message }) => message.type === 'teach' || message.type === 'log-reply';

@@ -46,7 +46,7 @@ test('millions of refusals are all remembered, in a few bytes each, until the lo
   for (let instance = 0; instance < count / 2; instance++) {
     for (const index of [0, 2]) refusals.add(instance, index, codeAt(instance + index));
   }
-  assert.equal(refusals.knownFrom, 0);
+  assert.equal(refusals.forgottenBefore, 0);
   assert.ok(refusals.bytes <= 3 * count);
   const copy = Refusals.of(0, refusals.capture());
   for (let instance = 0; instance < count / 2; instance += 511) {

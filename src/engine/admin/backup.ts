@@ -206,15 +206,15 @@ async function capture(
 ): Promise<Captured & Pick<GroupList, 'added'>> {
   const group = uses.group(name);
   if (group === undefined) throw new PaxmeshError('catching-up', `the group ${name} is moving; start the backup again`);
-  const { machines, replicated, applier, values, checkpoints } = group;
+  const { machines, replicated, applier, keptLog, trimmer } = group;
   const { budget } = uses;
   // A node that lags must not return an old state.
   await machines.barrier();
   // Reads the first instance and each known gap now, so that the backup fails before it starts if it needs a member that is down.
-  const { firstToSave, unreadable } = values;
+  const first = backupStart(keptLog);
   const holes: InstanceRange[] = [];
-  for (const from of [firstToSave, ...unreadable.map(({ first }) => Math.max(first, firstToSave))]) {
-    await values.read(from, 1, 1).catch((error: unknown) => {
+  for (const from of [first, ...keptLog.unreadable.map((range) => Math.max(range.first, first))]) {
+    await keptLog.read(from, 1, 1).catch((error: unknown) => {
       holes.push(lossOf(error instanceof StoreUnusable ? storeUnavailable(error) : error).numbers);
     });
   }
@@ -226,14 +226,20 @@ async function capture(
   const { gid } = membership.membership;
   const chain = formatChecksum(applier.checksum);
   const described = { group: name, gid, instanceId: applied, chain, machines: commandNames, stateBytes };
-  checkpoints.holdLog(values.firstToSave, ended);
-  const log = keptValues(name, group, budget, { from: values.firstToSave, through: applied, holes });
+  const from = backupStart(keptLog);
+  trimmer.hold(from, ended);
+  const log = keptValues(name, group, budget, { from, through: applied, holes });
   try {
     const state = budget.divide(replicated.snapshots.capture());
     return { groups: [{ described, state }], log, added: replicated.groups.list.added };
   } catch (error) {
     throw error instanceof SnapshotFailed ? new PaxmeshError('command-rejected', error.message) : error;
   }
+}
+
+/** Returns the first instance that a backup needs, or Infinity if the retention keeps no value. */
+function backupStart({ bounds }: Group['keptLog']): InstanceId {
+  return Number.isFinite(bounds.firstValue) ? bounds.firstRetained : bounds.firstValue;
 }
 
 /**
@@ -243,7 +249,7 @@ async function capture(
  */
 async function* keptValues(
   group: string,
-  { values: log, machines }: Group,
+  { keptLog: log, machines }: Group,
   budget: WorkBudget,
   { from, through, holes }: { from: InstanceId; through: InstanceId; holes: readonly InstanceRange[] },
 ): AsyncGenerator<ArchivedValues> {
@@ -252,7 +258,7 @@ async function* keptValues(
     const entries = await log.read(next, Math.min(through - next + 1, PAGE_INSTANCES), PAGE_BYTES).catch(lossOf);
     // The other members keep trimming, so an expired instance can look lost. This node catches up before it records a hole.
     if (entries instanceof InstanceLost) await machines.barrier();
-    if (entries instanceof InstanceLost && (next >= log.firstToSave || rangeAt(holes, next) !== undefined)) {
+    if (entries instanceof InstanceLost && (next >= backupStart(log) || rangeAt(holes, next) !== undefined)) {
       const { numbers, ids } = entries;
       const count = Math.min(numbers.end, through + 1) - next;
       yield { group, from: next, values: [], hole: { count, first: ids.first, next: ids.end } };

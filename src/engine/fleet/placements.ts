@@ -1,7 +1,15 @@
 // This node's part in placing groups: it changes a placement on request, copies groups while it's new, tells `main` when a
 // group has moved, and knows whether it can stop.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
-import { isLearned, type Member, type Membership, memberOf, votersOf, withoutLeaving } from '../../core/membership.js';
+import {
+  isLearned,
+  isLeaving,
+  type Member,
+  type Membership,
+  memberOf,
+  votersOf,
+  withoutLeaving,
+} from '../../core/membership.js';
 import { requestedRole } from '../../core/membership-change.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
@@ -180,6 +188,7 @@ export class Placements {
       members: wanted,
       isPlaced: () => this.#find(id)?.places != null,
       isInCluster: (node) => memberOf(this.#main.tracker.current, node) !== undefined,
+      isLeavingCluster: (node) => isLeaving(this.#main.tracker.current, node),
       addressOf: (node) => this.#addressOf(node),
       change: (before, after, context) =>
         this.#change(id, context, (group) => this.#changedBy(group, assignmentsOf(before), assignmentsOf(after))),
@@ -251,9 +260,9 @@ export class Placements {
       const group = this.#node.groups.get(added.id);
       // This node doesn't know yet whether the group has values.
       if (group === undefined || group.isOutside || !group.health.isCaughtUp) return ['values'];
-      const { copies, log, tracker } = group;
+      const { copyTracker, log, tracker } = group;
       const own = memberOf(tracker.current, member);
-      if (own !== undefined && !copies.canDoWithout(member)) return ['values'];
+      if (own !== undefined && !copyTracker.canDoWithout(member)) return ['values'];
       const isKnown = tracker.current.version <= 0 || isLearned(tracker.current, log.lastChosen);
       return isKnown && (own === undefined || requestedRole(own) !== 'voter') ? [] : ['vote'];
     });

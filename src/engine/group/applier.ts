@@ -10,6 +10,7 @@ import { OldRuleMissing } from '../../state/state-machine.js';
 import { APPLY_AGAIN_MS, APPLY_AGAIN_MS_MAX } from '../limits.js';
 import type { Timer } from '../ports.js';
 import type { GroupComponents } from './group-components.js';
+import { RecordLost } from './log/log-cache.js';
 
 /** What this component uses. */
 type Uses = Pick<
@@ -165,7 +166,7 @@ export class Applier {
     if (halted !== this.#halted) this.#group.trace({ name: 'halted', level: 'error', fields: { reason: halted } });
     this.#halted = halted;
     this.lacksOldRule = error instanceof OldRuleMissing;
-    this.#group.applyFailed(this.#halted);
+    this.#group.applyFailed(this.#halted, error instanceof RecordLost);
     this.#retry = this.#group.clock.after(this.#retryMs, () => void this.#tryAgain());
     this.#retryMs = Math.min(this.#retryMs * 2, APPLY_AGAIN_MS_MAX);
   }

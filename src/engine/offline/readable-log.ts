@@ -1,9 +1,10 @@
 // Finds out which instances a store really has, by reading all of them.
 import type { GroupId } from '../../core/ids.js';
-import { checkpointOf } from '../group/log/checkpoint.js';
-import { holesIn } from '../group/log/holes.js';
-import { clipRanges, type InstanceRange, type LogStore } from '../log-store.js';
-import { unionOf, without } from '../ranges.js';
+import { holesIn, undecidedIn } from '../group/kept-log/gaps.js';
+import { type Checkpoint, checkpointOf } from '../group/log/checkpoint.js';
+import { isChain } from '../group/log/checksum.js';
+import { clipRanges, type InstanceRange, type LogRecord, type LogStore } from '../log-store.js';
+import { rangeAt, unionOf, without } from '../ranges.js';
 
 const READ_RECORDS = 1000;
 const READ_BYTES = 4 * 1024 * 1024;
@@ -12,6 +13,8 @@ export interface ReadableLog {
   readonly store: LogStore;
   /** The chosen instances whose records are intact. */
   readonly ranges: readonly InstanceRange[];
+  /** Votes of which this store doesn't know whether they were chosen. */
+  readonly votes: readonly LogRecord[];
 }
 
 /** Only looks at the instances in `wanted`. */
@@ -22,7 +25,11 @@ export async function readableLog(store: LogStore, group: GroupId, wanted: Insta
   const isChosen = last?.chosen || (last?.instance === checkpoint?.instance && last?.checksum === checkpoint?.checksum);
   // If it's damaged, the log still goes at least as far as the checkpoint.
   const end = last === null ? (checkpoint?.instance ?? -1) + 1 : last.instance + Number(isChosen);
-  const stored = without(clipRanges([...detached, { first: firstKept, end }], wanted), holesIn(variables));
+  const undecided = clipRanges([...undecidedIn(variables), { first: end, end: end + 1 }], wanted);
+  const stored = without(clipRanges([...detached, { first: firstKept, end }], wanted), [
+    ...holesIn(variables),
+    ...undecided,
+  ]);
   const ranges: InstanceRange[] = [];
   for (const range of stored) {
     for (let first = range.first; first < range.end; ) {
@@ -31,5 +38,28 @@ export async function readableLog(store: LogStore, group: GroupId, wanted: Insta
       first += Math.max(1, length);
     }
   }
-  return { store, ranges: unionOf(ranges) };
+  const votes: LogRecord[] = [];
+  for (const { first, end } of undecided) votes.push(...(await store.read(group, first, end - first, Infinity)));
+  return { store, ranges: unionOf(ranges), votes };
+}
+
+/** Returns the logs with the votes among their ranges that lead to the next instance of any log, or to the checkpoint that ends them. */
+export async function withChosenVotes(
+  logs: readonly ReadableLog[],
+  group: GroupId,
+  checkpoint: Checkpoint,
+): Promise<readonly ReadableLog[]> {
+  const proved = [...logs];
+  const votes = logs.flatMap(({ votes }, at) => votes.map((vote) => ({ vote, at })));
+  // Newest first, because one vote can prove the one before it.
+  for (const { vote, at } of votes.sort((one, other) => other.vote.instance - one.vote.instance)) {
+    const { instance, checksum } = vote;
+    const holder = proved.find(({ ranges }) => rangeAt(ranges, instance + 1) !== undefined);
+    const [next] = (await holder?.store.read(group, instance + 1, 1, 1)) ?? [];
+    const isChosen =
+      instance === checkpoint.instance ? checksum === checkpoint.checksum : next && isChain([vote, next]);
+    const log = proved[at];
+    if (isChosen && log) proved[at] = { ...log, ranges: unionOf(log.ranges, [{ first: instance, end: instance + 1 }]) };
+  }
+  return proved;
 }

@@ -3,13 +3,13 @@ import type { InstanceId, Millis } from '../../core/ids.js';
 import type { GroupApi } from '../../engine/api.js';
 import type { Metric, Sample } from '../../http/prometheus.js';
 import type { Page } from '../../state/tables/entries.js';
-import { firstNeeded } from './batches.js';
+import { firstUnhandled } from './batches.js';
 import { CONSUMER, CONSUMERS_MAX, type Consumer, hasWork } from './consumers.js';
 
 /** `applied` is the instance at which the consumer was read. */
 export function statusOf(consumer: Consumer, applied: InstanceId, log: GroupApi['log']) {
   const { name, streamPrefix, machines, last } = consumer;
-  const first = firstNeeded(consumer, log);
+  const first = firstUnhandled(consumer, log);
   return {
     name,
     streamPrefix,

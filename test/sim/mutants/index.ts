@@ -1,6 +1,7 @@
 // Every mutant.
 import { CORE_MUTANTS } from './core-mutants.js';
 import { ENGINE_MUTANTS } from './engine-mutants.js';
+import { LAST_COPY_MUTANTS } from './last-copy-mutants.js';
 import type { Mutant } from './mutant.js';
 import { RARE_MUTANTS } from './rare-mutants.js';
 import { REQUEST_MUTANTS } from './request-mutants.js';
@@ -14,4 +15,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...REQUEST_MUTANTS,
   ...STATE_MUTANTS,
   ...RARE_MUTANTS,
+  ...LAST_COPY_MUTANTS,
 ];

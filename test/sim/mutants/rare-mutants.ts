@@ -131,7 +131,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a full disk deletes values that are kept',
-    { 'values-outlive-a-full-disk': instead('return before;') },
+    { 'values-outlive-a-full-disk': instead('true') },
     'test/engine/kept-values.test.ts',
     'nodes whose disks fill up together keep the values, and say what to do',
   ),
@@ -257,7 +257,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a backup has a hole for a value that the other members trimmed while it ran',
-    { 'expired-is-no-hole': ['next >= log.firstToSave', 'true'] },
+    { 'expired-is-no-hole': ['next >= backupStart(log)', 'true'] },
     'test/engine/node-backup.test.ts',
     'a backup fails if the other members trim the only readable copies of a value while it runs',
   ),
@@ -269,7 +269,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a vote that was not chosen is read in a hole',
-    { 'holes-are-not-read': ['countBeforeHole(this.#holes, from, limit)', 'limit'] },
+    { 'holes-are-not-read': ['countBeforeHole(this.#gaps, from, limit)', 'limit'] },
     'test/engine/holes.test.ts',
     'a hole does not bring back a vote that was not chosen',
   ),
@@ -447,13 +447,13 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a node forgets a page that it copied during a trim',
-    { 'copy-outlives-a-trim': [/if \(.*?\)/, 'if (this.#cutAt === NOT_CUT)'] },
+    { 'copy-outlives-a-trim': [/if \(.*?\)/, 'if (this.#cutAt === 0)'] },
     'test/engine/kept-values.test.ts',
     'a node knows that it has copied a page if a trim of older entries started during the write',
   ),
   scripted(
     'the log is deleted for a checkpoint that is only in memory',
-    { 'trim-needs-stored-checkpoint': instead('return this.#writer.firstHeld;') },
+    { 'trim-needs-stored-checkpoint': instead('return this.#group.replicated.applied;') },
     'test/engine/kept-values.test.ts',
     'a node keeps its log if the store fails before it names the checkpoint that replaces that log',
   ),
@@ -489,7 +489,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'values are copied beyond the end of the stored log',
-    { 'copy-needs-stored-log': ['logCache.firstKept', '0'] },
+    { 'copy-needs-stored-log': ['logCache.logStart', '0'] },
     'test/engine/kept-values.test.ts',
     'a node does not copy values into a log that has not reached them',
   ),

@@ -97,7 +97,7 @@ export class Shadows {
   }
 
   #canReplayAfter(instance: InstanceId): boolean {
-    return this.#replay !== null && instance >= this.#replay.since && instance + 1 >= this.#group.logCache.firstKept;
+    return this.#replay !== null && instance >= this.#replay.since && instance + 1 >= this.#group.logCache.logStart;
   }
 
   /** Makes new shadows, from the newest checkpoint or empty. */

@@ -1,6 +1,6 @@
 // Compares this node's state with that of its peers, to find machines that are not deterministic. All nodes compute and
 // report a checksum of their state after certain instances. A node whose checksum differs from a majority's takes over
-// their state (copying/state-repair.ts), because its answers would be wrong. Between different versions of a machine, a
+// their state (checkpoints/state-repair.ts), because its answers would be wrong. Between different versions of a machine, a
 // difference is only reported, and so is one between the state that this node had when it stopped and the one that it replays.
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { quorumOf, votersOf } from '../../../core/membership.js';

@@ -11,7 +11,7 @@ import { type AppliedCommand, type CommandOutcome, type RefusalCode, refused } f
 import { PaxmeshError } from '../../errors.js';
 import { sleep } from '../../sleep.js';
 import type { GroupComponents } from '../group-components.js';
-import type { KeptValues } from '../values/kept-values.js';
+import type { KeptLog } from '../kept-log/kept-log.js';
 import type { CallerResult, Settle } from './proposal.js';
 
 /** What this component uses. */
@@ -48,13 +48,13 @@ interface Request {
 
 export class MissedResults {
   readonly #group: Uses;
-  readonly #log: Pick<KeptValues, 'firstKept' | 'read'>;
+  readonly #log: Pick<KeptLog, 'firstKept' | 'read'>;
   /** They share the next search, because thousands of calls can have missed the same instances. */
   #waiting: Request[] = [];
   /** Those of the running search, or null. */
   #searching: readonly Request[] | null = null;
 
-  constructor(group: Uses, log: Pick<KeptValues, 'firstKept' | 'read'>) {
+  constructor(group: Uses, log: Pick<KeptLog, 'firstKept' | 'read'>) {
     this.#group = group;
     this.#log = log;
   }
@@ -139,7 +139,7 @@ export class MissedResults {
     const { origin, replicated } = this.#group;
     const { refusals } = replicated.metadata;
     // Without its refusals, every command would look applied.
-    if (instance < refusals.knownFrom) return;
+    if (instance < refusals.forgottenBefore) return;
     for (const [index, command] of readValue(value.bytes, LOG).commands.entries()) {
       const { sequence } = command.id;
       if (command.id.origin !== origin || found.has(sequence)) continue;

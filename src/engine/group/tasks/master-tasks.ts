@@ -10,9 +10,9 @@ import { NO_CHANGE } from '../../../state/system/settings.js';
 import { FORGOTTEN_AFTER, GONE_MS } from '../../limits.js';
 import type { Deadlines } from '../../loop/deadlines.js';
 import type { GroupComponents } from '../group-components.js';
+import type { CopyTracker } from '../kept-log/copy-tracker.js';
 import type { Master } from '../master.js';
 import type { PeerTracker } from '../peers/peer-tracker.js';
-import type { Copies } from '../values/copies.js';
 
 export interface MasterTask {
   readonly everyMs: Millis;
@@ -127,7 +127,7 @@ export function reconcileMembers(
     'clock' | 'logCache' | 'placement' | 'propose' | 'replicated' | 'reports' | 'self' | 'settings' | 'tracker'
   >,
   master: Master,
-  copies: Copies,
+  copyTracker: CopyTracker,
 ): MasterTask {
   const { tracker, logCache, self, clock, settings, placement } = group;
   const { goneMs = GONE_MS } = settings;
@@ -182,7 +182,7 @@ export function reconcileMembers(
   const isPossible = (change: MembershipChange): boolean => {
     if (change.op !== 'remove' || hasLeftCluster(change.id)) return true;
     // The member itself may have asked for its removal, and still wait for the voters to learn that.
-    return copies.mayRemove(change.id) && (isKnown() || !memberOf(tracker.current, change.id)?.isLeaving);
+    return copyTracker.mayRemove(change.id) && (isKnown() || !memberOf(tracker.current, change.id)?.isLeaving);
   };
   const next = (): MembershipChange | null => {
     const { current } = tracker;

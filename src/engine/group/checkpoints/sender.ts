@@ -7,7 +7,7 @@ import type { Millis, NodeId } from '../../../core/ids.js';
 import { TRANSFER_MS_MAX, TRANSFER_SILENCE_MS_MAX } from '../../limits.js';
 import type { BlockRequest } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
-import { type Checkpoint, isSame } from '../log/checkpoint.js';
+import { blocksOf, type Checkpoint, isSame } from '../log/checkpoint.js';
 
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'capacity' | 'clock' | 'id' | 'loop' | 'store' | 'trace'>;
@@ -26,6 +26,8 @@ interface Transfer {
 interface Source {
   /** The checkpoints that peers may get, the preferred one first. */
   readonly sendable: readonly Checkpoint[];
+  /** Called when a block of the checkpoint is missing or damaged. */
+  damaged(checkpoint: Checkpoint): void;
 }
 
 export class CheckpointSender {
@@ -57,7 +59,8 @@ export class CheckpointSender {
       this.#transfers.set(from, transfer);
     }
     transfer.until = Math.min(now + TRANSFER_SILENCE_MS_MAX, transfer.untilAtMost);
-    if (ask.index !== null && transfer.reading < READS_MAX) void this.#send(from, transfer, ask.index);
+    const isBlock = ask.index !== null && ask.index < blocksOf(ask.bytes);
+    if (isBlock && transfer.reading < READS_MAX) void this.#send(from, transfer, ask.index);
   }
 
   /** The checkpoints that are being transferred. Their blocks must stay, and the log after them. */
@@ -72,7 +75,10 @@ export class CheckpointSender {
     transfer.reading++;
     try {
       const bytes = await store.readBlock(group, name, index);
-      if (bytes === null) throw new Error(`block ${index} of checkpoint ${name} is missing or damaged`);
+      if (bytes === null) {
+        this.#abandon(transfer.checkpoint);
+        throw new Error(`block ${index} of checkpoint ${name} is missing or damaged`);
+      }
       this.#group.loop.send(to, { type: 'block', instance, crc, index, blockCrc: crc32(bytes), bytes });
     } catch (error) {
       const reason = messageOf(error);
@@ -80,6 +86,13 @@ export class CheckpointSender {
     } finally {
       transfer.reading--;
     }
+  }
+
+  /** The peers keep asking, and get the checkpoint that replaces this one. */
+  #abandon(checkpoint: Checkpoint): void {
+    for (const [peer, transfer] of this.#transfers)
+      if (transfer.checkpoint.name === checkpoint.name) this.#transfers.delete(peer);
+    this.#source.damaged(checkpoint);
   }
 
   /** Without space the log after a checkpoint is trimmed rather than stop the node. The peer then gets a newer one. */

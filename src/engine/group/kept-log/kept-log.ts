@@ -1,24 +1,40 @@
-// Reads the kept log, from this node or from any other member. Values of `log` and of streams, and commands of users' machines, only
-// exist there. An instance that no member can read is lost, but that's only the answer to one read, and nothing is deleted for it.
-// log-copier.ts gets this node a copy of its own, and copies.ts decides when a copy can be given up.
+// Reads the kept log of a group, from this node's store or from any other member. An instance that no member can read is lost, but that's
+// only the answer to one read, and nothing is deleted for it.
+//
+// The other files in this folder:
+//
+//   bounds.ts         where the kept log begins, and what may be deleted. Read this first.
+//   stored-log.ts     what this node has, with the marks in gaps.ts
+//   trimmer.ts        deletes its oldest records
+//   copy-tracker.ts   what the other members have
+//   backfill.ts       copies the older entries that this node lacks, with read-ahead.ts and log-fetcher.ts
+//   catch-up.ts       sends the newest entries to a member that lags, which waits for them in awaited-page.ts
+//   pings.ts          tells a slow link from a lost page
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
-import { InvariantBroken, invariant } from '../../../core/invariant.js';
+import { InvariantBroken } from '../../../core/invariant.js';
 import { TEACH_ENTRIES_MAX } from '../../../core/limits.js';
+import type { ReplicatedState } from '../../../state/replicated-state.js';
 import { InstanceLost, PaxmeshError } from '../../errors.js';
 import { clipRanges, type InstanceRange } from '../../log-store.js';
 import type { LogRequest } from '../../messages.js';
 import { describeRange, END_OF_LOG, rangeAt, rangesOf, unionOf, without } from '../../ranges.js';
 import { sleep } from '../../sleep.js';
-import { type PeerLogs, REQUESTS_MAX } from '../copying/peer-logs.js';
 import type { GroupComponents } from '../group-components.js';
 import type { GroupHealth } from '../guards/group-health.js';
-import { DELETE_NOTHING, type LogBounds, type LogDemands, logBounds } from '../kept-log/bounds.js';
-import type { DetachedLog } from './detached-log.js';
-import type { OwnLog } from './own-log.js';
+import { isChain } from '../log/checksum.js';
+import { DELETE_NOTHING, type LogBounds, type LogDemands, type LogIndex, logBounds } from './bounds.js';
+import { type LogFetcher, REQUESTS_MAX } from './log-fetcher.js';
+import { type StoredLog, UNKNOWN } from './stored-log.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'clock' | 'logCache' | 'loop' | 'replicated' | 'trace'>;
+interface Uses extends Pick<GroupComponents, 'clock' | 'logCache' | 'loop' | 'replicated' | 'trace'> {
+  readonly health: GroupHealth;
+  readonly logFetcher: LogFetcher;
+  readonly storedLog: StoredLog;
+  /** Called when a read had to get an entry from another member, although this node should have it. */
+  foundElsewhere(): void;
+}
 
 /** This variable stores the instance below which the log has expired. Like the copy in a checkpoint, it can be out of date. */
 export const FORGOTTEN_VARIABLE = 'forgotten';
@@ -40,116 +56,61 @@ const ANSWERS_MAX = 4 * REQUESTS_MAX;
 const NAMED_MAX = 5;
 /** No loss is confirmed during a change of members, so a read asks again after each of these pauses. */
 const RETRY_MS = [20, 100, 500];
-const NONE = Number.POSITIVE_INFINITY;
 
-export class KeptValues {
+export class KeptLog {
   readonly #group: Uses;
-  readonly #health: GroupHealth;
-  readonly #peers: PeerLogs;
-  readonly #own: OwnLog;
-  readonly #detached: DetachedLog;
-  readonly #repair: () => void;
+  readonly #index: LogIndex;
   /** The instances that all members lacked when they were last asked. */
   #lost: readonly InstanceRange[] = [];
   #answers = 0;
 
-  /** Calls `repair` when a read finds that this node can't read a record that it should have. */
-  constructor(
-    group: Uses,
-    health: GroupHealth,
-    peers: PeerLogs,
-    own: OwnLog,
-    detached: DetachedLog,
-    repair: () => void,
-  ) {
+  constructor(group: Uses) {
     this.#group = group;
-    this.#health = health;
-    this.#peers = peers;
-    this.#own = own;
-    this.#detached = detached;
-    this.#repair = repair;
+    this.#index = indexOf(group.replicated);
   }
 
-  /** The first instance that can be read through this node. */
-  get firstKept(): InstanceId {
-    const { firstKept, firstRetained, firstValue } = this.boundsFor(DELETE_NOTHING);
-    const toSave = firstValue === NONE ? NONE : Math.max(this.#firstKept, this.#firstWanted);
-    const former = [this.#firstKept, this.#firstWanted, this.firstValue, toSave].join();
-    const bounds = [firstKept, firstRetained, firstValue, firstValue === NONE ? NONE : firstRetained].join();
-    invariant(former === bounds, 'log-bounds', () => `the former rules give ${former}, and the bounds ${bounds}`);
-    return firstKept;
-  }
-
+  /** Returns the current bounds of the log, given what the node needs of it. */
   boundsFor(demands: LogDemands): LogBounds {
-    const { logCache, replicated } = this.#group;
-    const { refusals, skipped } = replicated.metadata;
-    const index = {
-      retention: replicated.settings.retention,
-      forgottenBefore: refusals.knownFrom,
-      firstAfterRestore: skipped.firstNew,
-      expiredBefore: replicated.firstWanted.bind(replicated),
-      nextValue: replicated.firstValue.bind(replicated),
-    };
-    return logBounds(index, logCache.firstKept, demands);
+    return logBounds(this.#index, this.#group.logCache.logStart, demands);
   }
 
-  get #firstKept(): InstanceId {
-    const { logCache, replicated } = this.#group;
-    const { refusals, skipped } = replicated.metadata;
-    const { knownFrom } = refusals;
-    if (knownFrom >= logCache.firstKept) return knownFrom;
-    // After a restore, readers continue with the first new instance, which only the restored node has at first.
-    const readsElsewhere = this.firstValue !== NONE || skipped.firstNew >= this.#firstWanted;
-    return readsElsewhere ? Math.min(logCache.firstKept, this.#firstWanted) : logCache.firstKept;
+  /** The bounds that don't depend on checkpoints, holds or space. */
+  get bounds(): Pick<LogBounds, 'firstKept' | 'firstRetained' | 'firstValue'> {
+    return this.boundsFor(DELETE_NOTHING);
   }
 
-  /** The first instance that a backup needs, or Infinity if the retention keeps no value. */
-  get firstToSave(): InstanceId {
-    return this.firstValue === NONE ? NONE : Math.max(this.firstKept, this.#firstWanted);
-  }
-
-  /** The first instance that may have a value that the retention keeps, or Infinity. */
-  get firstValue(): InstanceId {
-    return this.#group.replicated.firstValue(this.#firstWanted);
-  }
-
-  get #firstWanted(): InstanceId {
-    const { replicated } = this.#group;
-    const isPaused = replicated.settings.retention.trimming === 'paused';
-    return isPaused ? replicated.metadata.refusals.knownFrom : replicated.firstWanted();
+  /** See LogBounds. */
+  get firstKept(): InstanceId {
+    return this.bounds.firstKept;
   }
 
   /** Whether the log on this node goes back as far as it should. It can still have holes. */
   get isComplete(): boolean {
-    return this.firstKept >= this.#group.logCache.firstKept;
+    return this.firstKept >= this.#group.logCache.logStart;
   }
 
   /** The holes and the damaged records that this node knows of in the kept part of its store. */
   get unreadable(): readonly InstanceRange[] {
-    return clipRanges(this.#own.unreadable, { first: this.firstKept, end: END_OF_LOG });
+    const { unreadable } = this.#group.storedLog;
+    return unreadable.length === 0 ? unreadable : clipRanges(unreadable, { first: this.firstKept, end: END_OF_LOG });
   }
 
   /** Size of the log on this node from the first kept value on. */
   get keptBytes(): number {
-    return this.storedBytesFrom(this.firstValue);
-  }
-
-  /** The first instance on this node, even if it's detached. */
-  get firstStored(): InstanceId {
-    return this.#detached.ranges[0]?.first ?? this.#group.logCache.firstKept;
+    return this.storedBytesFrom(this.bounds.firstValue);
   }
 
   /** Returns the size of the log on this node from this instance on, including its detached parts. */
   storedBytesFrom(first: InstanceId): number {
-    const { logCache, replicated } = this.#group;
-    const stored = [...this.#detached.ranges, { first: logCache.firstKept, end: END_OF_LOG }];
+    const { logCache, replicated, storedLog } = this.#group;
+    const stored = [...storedLog.detached, { first: logCache.logStart, end: END_OF_LOG }];
     return replicated.metadata.marks.bytesIn(clipRanges(stored, { first, end: END_OF_LOG }), 'diskBytes');
   }
 
   /** About how much of the kept log this node still has to copy. */
   get missingBytes(): number {
-    const { firstKept } = this;
-    const older = without([{ first: firstKept, end: this.#group.logCache.firstKept }], this.#detached.ranges);
+    const { logCache, storedLog } = this.#group;
+    const older = without([{ first: this.firstKept, end: logCache.logStart }], storedLog.detached);
     const bytes = this.bytesOf(without([...older, ...this.unreadable], this.#lost));
     return this.isComplete ? bytes : Math.max(1, bytes);
   }
@@ -166,7 +127,7 @@ export class KeptValues {
   }
 
   #amongValues(ranges: readonly InstanceRange[]): readonly InstanceRange[] {
-    return ranges.length === 0 ? ranges : clipRanges(ranges, { first: this.firstValue, end: END_OF_LOG });
+    return ranges.length === 0 ? ranges : clipRanges(ranges, { first: this.bounds.firstValue, end: END_OF_LOG });
   }
 
   #describeLoss(lost: readonly InstanceRange[]): string {
@@ -183,14 +144,14 @@ export class KeptValues {
   /** Called at start, before the log is applied. */
   loaded(variables: ReadonlyMap<string, string>): void {
     const { logCache, replicated } = this.#group;
-    replicated.metadata.forgetBelow(Math.min(forgottenIn(variables), logCache.firstKept));
+    replicated.metadata.forgetBelow(Math.min(forgottenIn(variables), logCache.logStart));
   }
 
   /** Must only be called if the log below `before` has expired, or contains no value that must be kept. */
   forgetBelow(before: InstanceId): void {
     const { loop, replicated } = this.#group;
     replicated.metadata.forgetBelow(before);
-    loop.writeVariable(FORGOTTEN_VARIABLE, { version: -1, before }, false);
+    loop.writeVariable(FORGOTTEN_VARIABLE, { version: -1, before: this.#index.forgottenBefore }, false);
   }
 
   /**
@@ -198,8 +159,8 @@ export class KeptValues {
    * doesn't answer might have the instance.
    */
   async read(from: InstanceId, limit: number, bytesMax: number): Promise<readonly Entry[]> {
-    const { logCache, replicated } = this.#group;
-    if (limit <= 0 || from > logCache.lastChosen || (from < logCache.firstKept && from < this.firstKept)) return [];
+    const { foundElsewhere, logCache, logFetcher, replicated, storedLog } = this.#group;
+    if (limit <= 0 || from > logCache.lastChosen || (from < logCache.logStart && from < this.firstKept)) return [];
     let found = await this.find(from, limit, bytesMax);
     for (const ms of RETRY_MS) {
       if (!('isLost' in found) || found.isLost || found.isAnyDown || from < this.firstKept) break;
@@ -207,10 +168,10 @@ export class KeptValues {
       found = await this.find(from, limit, bytesMax);
     }
     if (!('isLost' in found)) {
-      if (rangeAt(this.#own.unreadable, from) !== undefined) this.#repair();
+      if (rangeAt(storedLog.unreadable, from) !== undefined) foundElsewhere();
       return found;
     }
-    if (this.#peers.isClosed) throw new PaxmeshError('catching-up', 'this node no longer hosts the group; try again');
+    if (logFetcher.isClosed) throw new PaxmeshError('catching-up', 'this node no longer hosts the group; try again');
     // It was trimmed in the meantime.
     if (from < this.firstKept) return [];
     const range = { first: from, end: found.end };
@@ -225,7 +186,7 @@ export class KeptValues {
   /** Returns at least one chosen entry from `from` on, or else the instances around it that can't be read. */
   async find(from: InstanceId, limit: number, bytesMax: number): Promise<readonly Entry[] | Missing> {
     // If the store has failed, the other members are asked before the error is thrown.
-    const own = await this.#own.read(from, limit, bytesMax).catch(unlessBroken([]));
+    const own = await this.#group.storedLog.read(from, limit, bytesMax).catch(unlessBroken([]));
     const found = own.length > 0 ? own : await this.#search(from, Math.min(limit, TEACH_ENTRIES_MAX));
     if ('isLost' in found) this.#missed(found);
     else if (this.#lost.length > 0) this.#lost = without(this.#lost, rangesOf(found));
@@ -233,33 +194,55 @@ export class KeptValues {
   }
 
   async #search(from: InstanceId, limit: number): Promise<readonly Entry[] | Missing> {
-    const { logCache } = this.#group;
-    const { membersSince } = this.#peers;
+    const { logCache, logFetcher, storedLog } = this.#group;
+    const { membersSince } = logFetcher;
     const lacking = new Map<NodeId, InstanceRange>();
+    const votes: Entry[] = [];
     let forgottenBefore = 0;
     let isAnyDown = false;
-    for (const peer of this.#peers.members) {
-      const reply = await this.#peers.ask(peer, from, Math.min(limit, logCache.lastChosen + 1 - from));
+    for (const peer of logFetcher.members) {
+      const reply = await logFetcher.ask(peer, from, Math.min(limit, logCache.lastChosen + 1 - from));
       isAnyDown ||= reply === null;
       if (reply === null) continue;
       if (reply.entries.length > 0) return reply.entries;
       if (reply.lacks !== null && rangeAt([reply.lacks], from) !== undefined) lacking.set(peer, reply.lacks);
+      votes.push(...reply.votes.filter(({ instance }) => instance === from));
       forgottenBefore = Math.max(forgottenBefore, reply.forgottenBefore);
     }
-    const own = await this.#own.holding(from, limit);
+    const own = await storedLog.holding(from, limit);
     if (own.entries.length > 0) return own.entries;
+    const chosen = await this.#chosenAmong([...votes, ...own.votes]);
+    if (chosen !== null && chosen.length > 0) return chosen;
     const all = [own.lacks ?? { first: from, end: from + 1 }, ...lacking.values()];
     const [first, end] = [Math.max(...all.map(({ first }) => first)), Math.min(...all.map(({ end }) => end))];
     // These instances expired on another member, so they count as trimmed instead of lost.
-    const trimmedEnd = Math.min(end, forgottenBefore, logCache.firstKept);
+    const trimmedEnd = Math.min(end, forgottenBefore, logCache.logStart);
     if (first <= this.firstKept && this.firstKept < trimmedEnd) this.forgetBelow(trimmedEnd);
-    const haveAllAnswered = own.lacks !== null && this.#peers.members.every((id) => lacking.has(id));
-    const isLost = haveAllAnswered && this.#peers.wouldKnowOfChange && this.#peers.areUnchangedSince(membersSince);
+    const haveAllAnswered = own.lacks !== null && logFetcher.members.every((id) => lacking.has(id));
+    const areMembersCurrent = logFetcher.wouldKnowOfChange && logFetcher.areUnchangedSince(membersSince);
+    const isLost = haveAllAnswered && areMembersCurrent && chosen !== null;
     return { first: Math.max(first, this.firstKept), end, isLost, isAnyDown };
   }
 
+  /**
+   * Returns the one among these votes for an instance that was chosen, if any, or null if that can't be told yet. Each entry's checksum
+   * covers all earlier values, so only the chosen value leads to the checksum of the next entry, or of a checkpoint that ends with it.
+   * The next entry can be a vote itself, which is proved in the same way.
+   */
+  async #chosenAmong(votes: readonly Entry[]): Promise<readonly Entry[] | null> {
+    const { logCache, loop } = this.#group;
+    if (votes[0] === undefined) return [];
+    const after = votes[0].instance + 1;
+    const { open, checksum } = loop.replica ?? {};
+    if (open === after) return votes.filter((vote) => vote.checksum === checksum).slice(0, 1);
+    if (after > logCache.lastChosen) return null;
+    const next = await this.find(after, 1, 1);
+    if ('isLost' in next) return next.isLost ? [] : null;
+    return votes.filter((vote) => isChain([vote, ...next])).slice(0, 1);
+  }
+
   #missed({ first, end, isLost }: Missing): void {
-    if (!isLost || first >= end || this.#peers.isClosed) return;
+    if (!isLost || first >= end || this.#group.logFetcher.isClosed) return;
     const news = this.#amongValues(without([{ first, end }], this.#lost));
     this.#lost = clipRanges(unionOf(this.#lost, [{ first, end }]), { first: this.firstKept, end: END_OF_LOG });
     if (news.length > 0)
@@ -268,16 +251,32 @@ export class KeptValues {
 
   /** Only reads the store of this node, so that requests never go around in a circle. */
   async asked(peer: NodeId, { id, from, limit, membersSince }: LogRequest): Promise<void> {
-    const { loop, replicated } = this.#group;
-    if (this.#answers >= ANSWERS_MAX || loop.replica === null || this.#health.isCorrupt) return;
+    const { health, logFetcher, loop, storedLog } = this.#group;
+    if (this.#answers >= ANSWERS_MAX || loop.replica === null || health.isCorrupt) return;
     this.#answers++;
-    const holding = await this.#own.holding(from, limit).catch(unlessBroken({ entries: [], lacks: null }));
+    const holding = await storedLog.holding(from, limit).catch(unlessBroken(UNKNOWN));
     this.#answers--;
     // A peer with an outdated membership must not get a confirmation, or it would report a loss without asking the new members.
-    const lacks = this.#peers.areUnchangedSince(membersSince) ? holding.lacks : null;
-    const forgottenBefore = replicated.metadata.refusals.knownFrom;
-    loop.send(peer, { type: 'log-reply', id, entries: holding.entries, lacks, forgottenBefore });
+    const lacks = logFetcher.areUnchangedSince(membersSince) ? holding.lacks : null;
+    loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore: this.#index.forgottenBefore });
   }
+}
+
+/** The state replaces its metadata when it installs a checkpoint, so nothing is read in advance. */
+function indexOf(state: ReplicatedState): LogIndex {
+  return {
+    get retention() {
+      return state.settings.retention;
+    },
+    get forgottenBefore() {
+      return state.metadata.refusals.forgottenBefore;
+    },
+    get firstAfterRestore() {
+      return state.metadata.skipped.firstAfterRestore;
+    },
+    expiredBefore: (retention) => state.expiredBefore(retention),
+    nextValue: (from) => state.nextValue(from),
+  };
 }
 
 /** Returns a handler that turns a failure of the store into this result. */

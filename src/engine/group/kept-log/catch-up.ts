@@ -1,6 +1,5 @@
 // Sends past entries to peers that lag, one message for each request. The peer asks for the next entries when it has
 // the last ones on disk. When the log no longer goes back far enough, or the peer lacks very much, it's offered a checkpoint instead.
-import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { TEACH_BYTES_MAX, TEACH_ENTRIES_MAX } from '../../../core/limits.js';
 import type { TaughtEntry } from '../../../core/message.js';
@@ -10,6 +9,7 @@ import { REPLAY_BYTES_MAX, REPLAY_INSTANCES_MAX } from '../../limits.js';
 import type { InstanceRange } from '../../log-store.js';
 import type { CheckpointLabel } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
+import type { KeptLog } from './kept-log.js';
 import type { Pings } from './pings.js';
 
 /** What this component uses. */
@@ -29,15 +29,10 @@ interface CheckpointSource {
   offer(to: NodeId, before: InstanceId): void;
 }
 
-interface KeptLog {
-  readonly firstKept: InstanceId;
-  read(from: InstanceId, entriesMax: number, bytesMax: number): Promise<readonly Entry[]>;
-}
-
 export class CatchUpSender {
   readonly #group: Uses;
   readonly #checkpoints: CheckpointSource;
-  readonly #values: KeptLog;
+  readonly #keptLog: KeptLog;
   /** Peers that are being served, with the instance that they have requested in the meantime. */
   readonly #busy = new Map<NodeId, InstanceId | null>();
   /** The large page that is on its way to each peer. */
@@ -55,10 +50,10 @@ export class CatchUpSender {
    */
   firstInstance: InstanceId = 0;
 
-  constructor(group: Uses, checkpoints: CheckpointSource, values: KeptLog) {
+  constructor(group: Uses, checkpoints: CheckpointSource, keptLog: KeptLog) {
     this.#group = group;
     this.#checkpoints = checkpoints;
-    this.#values = values;
+    this.#keptLog = keptLog;
   }
 
   checkpointFailed(peer: NodeId): void {
@@ -114,8 +109,8 @@ export class CatchUpSender {
           return;
         }
         // A checkpoint would replace the log of the peer, which may have values that this node is still copying.
-        const read = await this.#values.read(next, TEACH_ENTRIES_MAX, TEACH_BYTES_MAX);
-        if (next < Math.max(this.#values.firstKept, this.firstInstance)) {
+        const read = await this.#keptLog.read(next, TEACH_ENTRIES_MAX, TEACH_BYTES_MAX);
+        if (next < Math.max(this.#keptLog.firstKept, this.firstInstance)) {
           this.#checkpoints.offer(to, this.firstInstance);
           return;
         }

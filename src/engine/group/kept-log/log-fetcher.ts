@@ -1,4 +1,4 @@
-// Asks other nodes for parts of their logs.
+// Fetches parts of the log from other members, and knows when their answers are those of all current members.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { BLOCK_MS_MAX } from '../../limits.js';
 import type { LogReply } from '../../messages.js';
@@ -15,7 +15,7 @@ export const REQUESTS_MAX = 32;
 const PATIENCE_FACTOR = 4;
 const PATIENCE_MS_MIN = 1000;
 
-export class PeerLogs {
+export class LogFetcher {
   readonly #group: Uses;
   readonly #requests = new Map<number, { readonly peer: NodeId; readonly end: (reply: LogReply | null) => void }>();
   #number: number;

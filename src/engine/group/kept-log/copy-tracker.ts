@@ -1,23 +1,30 @@
-// Knows who has which values, from what the members report about their own disks. Giving up a copy, removing a member, stopping and
-// readiness all depend on that. Reports are only sent when a caller needs them, so callers must repeat a call that says no.
+// Tracks which members have which values, from what they report about their own disks. A connection proves nothing, because a voter can
+// still be copying. Evicting values, removing a member, stopping and readiness all depend on these reports. They're only sent when a
+// caller needs them, so callers must repeat a call that says no.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { isLeaving, type Membership, memberOf, quorumOf, votersOf } from '../../../core/membership.js';
 import { clipRanges, type InstanceRange } from '../../log-store.js';
 import type { StoredReport, StoredRequest } from '../../messages.js';
-import { without } from '../../ranges.js';
+import { common, without } from '../../ranges.js';
 import type { ReadyCheck } from '../../views.js';
 import type { GroupComponents } from '../group-components.js';
 import type { GroupHealth } from '../guards/group-health.js';
-import type { DetachedLog } from './detached-log.js';
-import type { KeptValues } from './kept-values.js';
-import type { LogCopier } from './log-copier.js';
+import type { Backfill } from './backfill.js';
+import type { KeptLog } from './kept-log.js';
+import type { StoredLog } from './stored-log.js';
 
 /** What this component uses. */
-type Uses = Pick<
-  GroupComponents,
-  | ('capacity' | 'clock' | 'firstNumber' | 'logCache' | 'loop' | 'name' | 'needsOfOthers' | 'placement')
-  | ('replicated' | 'self' | 'tracker')
->;
+interface Uses
+  extends Pick<
+    GroupComponents,
+    | ('capacity' | 'clock' | 'firstNumber' | 'logCache' | 'loop' | 'name' | 'needsOfOthers' | 'placement')
+    | ('replicated' | 'self' | 'tracker')
+  > {
+  readonly backfill: Backfill;
+  readonly health: GroupHealth;
+  readonly keptLog: KeptLog;
+  readonly storedLog: StoredLog;
+}
 
 type Ranges = readonly InstanceRange[];
 type Report = Omit<StoredReport, 'type' | 'id'>;
@@ -38,6 +45,13 @@ interface Decision extends Wait {
   checkedAt: Millis;
 }
 
+/** Begins when this node is told to stop. */
+interface Stop extends Wait {
+  /** The first request that was sent after that. */
+  readonly firstId: number;
+  readonly hadVote: boolean;
+}
+
 /** A wait can last for days and in every group, so the pause between its requests grows with it, within these limits. */
 const PAUSE_SHARE = 1 / 10;
 const PAUSE_MS_MIN = 100;
@@ -49,12 +63,8 @@ const CONNECTING_MS = 10_000;
 const NONE = Number.POSITIVE_INFINITY;
 const MEGABYTE = 1024 * 1024;
 
-export class Copies {
+export class CopyTracker {
   readonly #group: Uses;
-  readonly #health: GroupHealth;
-  readonly #values: KeptValues;
-  readonly #copier: LogCopier;
-  readonly #detached: DetachedLog;
   readonly #startedAt: Millis;
   /** The last report of each other member. */
   readonly #reports = new Map<NodeId, StoredReport & { expiresAt: Millis }>();
@@ -65,13 +75,10 @@ export class Copies {
   /** Set from the first check that this node fails for lack of reports or values. */
   #readiness: Wait | null = null;
   #hasBeenReady = false;
+  #stop: Stop | null = null;
 
-  constructor(group: Uses, health: GroupHealth, values: KeptValues, copier: LogCopier, detached: DetachedLog) {
+  constructor(group: Uses) {
     this.#group = group;
-    this.#health = health;
-    this.#values = values;
-    this.#copier = copier;
-    this.#detached = detached;
     this.#startedAt = group.clock.now();
     this.#nextId = group.firstNumber;
   }
@@ -95,9 +102,9 @@ export class Copies {
   }
 
   asked(peer: NodeId, { id, found }: StoredRequest): void {
-    const { loop, self } = this.#group;
-    if (loop.replica === null || this.#health.isCorrupt) return;
-    if (found.length > 0) this.#copier.retry();
+    const { backfill, health, loop, self } = this.#group;
+    if (loop.replica === null || health.isCorrupt) return;
+    if (found.length > 0) backfill.retry();
     const report = this.#own;
     // The peer may delete its copy on this word, so what it has said before must not count here.
     if (keepsCopy(report)) this.#decisions.delete(self);
@@ -107,14 +114,14 @@ export class Copies {
   }
 
   reported(peer: NodeId, report: StoredReport): void {
-    const { clock, firstNumber, self, tracker } = this.#group;
+    const { backfill, clock, firstNumber, keptLog, self, tracker } = this.#group;
     if (this.#diverged.has(peer)) return;
     // It may be meant for an earlier process of this node.
     if (report.id < (this.#reports.get(peer)?.id ?? firstNumber) || report.id >= this.#nextId) return;
     this.#reports.set(peer, { ...report, expiresAt: clock.now() + RECENT_MS });
     for (const known of [this.#reports, this.#decisions])
       for (const id of known.keys()) if (id !== self && memberOf(tracker.current, id) === undefined) known.delete(id);
-    if (common(this.#values.unreadable, readableIn([report])).length > 0) this.#copier.retry();
+    if (common(keptLog.unreadable, readableIn([report])).length > 0) backfill.retry();
   }
 
   #ask(peers: readonly NodeId[], wait: Wait): void {
@@ -138,15 +145,14 @@ export class Copies {
   }
 
   get #own(): Report {
-    const { capacity, logCache, loop, replicated, self } = this.#group;
-    const open = loop.replica?.open ?? 0;
-    const end = loop.isWriting ? Math.min(open, logCache.durableThrough + 1) : open;
+    const { capacity, keptLog, replicated, self, storedLog, tracker } = this.#group;
     return {
-      firstValue: Math.min(this.#values.firstValue, replicated.applied + 1),
-      stored: clipRanges([...this.#detached.ranges, { first: logCache.firstInStore, end }], { first: 0, end: NONE }),
-      lost: this.#values.unreadable,
+      firstValue: Math.min(keptLog.bounds.firstValue, replicated.applied + 1),
+      stored: storedLog.durable,
+      lost: keptLog.unreadable,
       isShort: capacity.isShort,
       isLeaving: this.#isLeaving(self),
+      isStopping: tracker.isStopping(self),
     };
   }
 
@@ -154,9 +160,16 @@ export class Copies {
   #isLeaving(id: NodeId): boolean {
     const { placement, tracker } = this.#group;
     const { role, successor } = memberOf(tracker.current, id) ?? {};
-    if (role !== 'voter' || successor !== undefined || tracker.isStopping(id)) return true;
+    if (role !== 'voter' || successor !== undefined) return true;
     if (isLeaving(tracker.current, id)) return true;
     return placement !== null && memberOf(placement.members(), id)?.role !== 'voter';
+  }
+
+  /** Whether the node is only still a member because its removal from the group or the cluster isn't finished. */
+  #isRemoved(id: NodeId): boolean {
+    const { placement, tracker } = this.#group;
+    if (isLeaving(tracker.current, id)) return true;
+    return placement !== null && (placement.isLeavingCluster(id) || memberOf(placement.members(), id) === undefined);
   }
 
   // ------------------------------------------------------------------------------------ readiness
@@ -166,9 +179,9 @@ export class Copies {
    * replace the next server. `isReadyOtherwise`: the other checks of the group pass.
    */
   ready(isReadyOtherwise: boolean): readonly ReadyCheck[] {
-    const { capacity, clock, logCache, self, tracker } = this.#group;
+    const { capacity, clock, keptLog, logCache, self, tracker } = this.#group;
     const { current } = tracker;
-    const { isComplete, missingBytes } = this.#values;
+    const { isComplete, missingBytes } = keptLog;
     const name = `${this.#group.name}/values`;
     const role = memberOf(current, self)?.role;
     if (role === undefined || (isComplete && (this.#hasBeenReady || role === 'observer'))) return [];
@@ -177,9 +190,7 @@ export class Copies {
     // A report that ends before this node's log begins says nothing about the instances in between.
     const hasReported = (id: NodeId) => {
       const stored = this.#reports.get(id)?.stored;
-      return (
-        id === self || (stored !== undefined && (isComplete || (stored.at(-1)?.end ?? NONE) >= logCache.firstKept))
-      );
+      return id === self || (stored !== undefined && (isComplete || (stored.at(-1)?.end ?? NONE) >= logCache.logStart));
     };
     const hasMajority = votersOf(current).filter(({ id }) => hasReported(id)).length >= quorumOf(current);
     const isEarly = !isComplete && clock.now() < this.#startedAt + CONNECTING_MS && !members.every(hasReported);
@@ -205,11 +216,14 @@ export class Copies {
   }
 
   #describeCopying(members: readonly NodeId[]): string {
-    const { tracker } = this.#group;
+    const { backfill, tracker } = this.#group;
     const available = [...readableIn([this.#own]), ...this.#valuesOf(members.filter((id) => tracker.isLive(id)))];
     const needed = members.filter((id) => without(this.#valuesOf([id]), available).length > 0);
-    if (needed.length === 0) return 'and is copying them';
-    return `and some are only on members that are down (${needed.join(', ')}); start those, or remove them with force`;
+    const advice = (ids: readonly NodeId[]) =>
+      `only on members that are down (${ids.join(', ')}); start those, or remove them with force`;
+    if (needed.length > 0) return `and some are ${advice(needed)}`;
+    const { awaited } = backfill;
+    return awaited.length > 0 ? `and some might be ${advice(awaited)}` : 'and is copying them';
   }
 
   // ------------------------------------------------------------------------------------ giving a copy up
@@ -218,27 +232,57 @@ export class Copies {
   mayRemove(member: NodeId): boolean {
     // Each group has to ask its voters, so none waits for the answer of another.
     const needs = this.#group.needsOfOthers(member);
-    return this.#health.isCaughtUp && this.canDoWithout(member) && needs.length === 0;
+    return this.#group.health.isCaughtUp && this.canDoWithout(member) && needs.length === 0;
   }
 
-  /** A voter that stops is expected back. Any other member may have handed its vote over. */
+  /**
+   * Returns whether this node can stop without leaving fewer copies than a majority. A voter that stops is expected back, but any other
+   * member may have handed its vote over. Waiting for a majority is pointless without a quorum, so only `lastCopy` matters then.
+   */
   mayStop(): boolean {
     const { self, tracker } = this.#group;
     const role = memberOf(tracker.current, self)?.role ?? 'voter';
     return role === 'voter' || !tracker.hasQuorum() || this.canDoWithout(self);
   }
 
-  /** Returns `before`, or the first value if a nearly full disk would delete a copy that the others need. */
-  firstNeeded(before: InstanceId): InstanceId {
-    const { capacity, self } = this.#group;
-    if (!capacity.isShort || before <= this.#values.firstValue) return before;
-    return this.canDoWithout(self, before) ? before : this.#values.firstValue;
+  /**
+   * Returns the kept instances that only this store is known to have, if this node isn't expected back. Must be called repeatedly from the
+   * moment that the node is told to stop.
+   *
+   * A clean exit tells the operator that the disk of a removed or replaced server can go, so such a server needs proof that a voter that
+   * stays has its values. Silence is no proof, so broken links keep it running. But a report from earlier in the same stop still counts,
+   * which lets a whole cluster stop at once. A voter that stays has the same duty if it's replaced later, so the last one never leaves.
+   *
+   * An observer or a standby that's merely stopped keeps its disk, and must be able to stop while the cluster is down. It only stays if
+   * all voters have answered, and none has the values.
+   */
+  lastCopy(): Ranges {
+    const { clock, keptLog, logCache, placement, self, storedLog, tracker } = this.#group;
+    const { current } = tracker;
+    const role = memberOf(current, self)?.role;
+    this.#stop ??= { firstId: this.#nextId, hadVote: role === 'voter', since: clock.now(), askAt: 0 };
+    const { firstId, hadVote } = this.#stop;
+    // A removal only finishes when the others have the values, or by force.
+    if (role === undefined || placement?.isInCluster(self) === false) return [];
+    const isGoing = this.#isRemoved(self) || (hadVote && this.#isLeaving(self));
+    if (role === 'voter' && !isGoing) return [];
+    const voters = votersOf(current).map(({ id }) => id);
+    const staying = voters.filter((id) => !this.#isLeaving(id) && !this.#isRemoved(id));
+    // If every majority includes a voter that stays, one of those has stored each instance since the last change of members.
+    const end = voters.length - staying.length < quorumOf(current) ? current.version : logCache.lastChosen + 1;
+    const own = clipRanges(without(storedLog.ranges, storedLog.unreadable), { first: keptLog.bounds.firstValue, end });
+    const reportOf = (id: NodeId) => [this.#reports.get(id) ?? []].flat().filter((report) => report.id >= firstId);
+    const reports = staying.flatMap(reportOf).filter((report) => !report.isLeaving);
+    const expired = reports.map(({ firstValue }) => ({ first: 0, end: firstValue }));
+    const unconfirmed = without(own, [...expired, ...readableIn(reports)]);
+    if (unconfirmed.length > 0) this.#ask(voters, this.#stop);
+    return isGoing || voters.every((id) => reportOf(id).length > 0) ? unconfirmed : [];
   }
 
   /** Returns whether a majority of the voters other than `member` has all values, or those below `before`, and keeps them. */
   canDoWithout(member: NodeId, before?: InstanceId): boolean {
-    const { clock, self, tracker } = this.#group;
-    const { firstValue } = this.#values;
+    const { clock, keptLog, self, tracker } = this.#group;
+    const { firstValue } = keptLog.bounds;
     if (firstValue === NONE) return true;
     const decision = this.#decide(member);
     const wanted = [{ first: firstValue, end: before ?? decision.end }];
@@ -253,7 +297,8 @@ export class Copies {
     const others = votersOf(tracker.current).flatMap(({ id }) => (id === member ? [] : id));
     const holders = others.filter((id) => {
       const report = reportOf(id);
-      return report !== null && keepsCopy(report) && !this.#isLeaving(id) && hasAll(report, wanted, readable);
+      const isStaying = !this.#isLeaving(id) && !tracker.isStopping(id);
+      return report !== null && keepsCopy(report) && isStaying && hasAll(report, wanted, readable);
     });
     const isSpare = 2 * holders.length > others.length;
     // The caller may need a yes from all groups at once, so reports that expire must be renewed immediately.
@@ -275,8 +320,8 @@ export class Copies {
   }
 }
 
-function keepsCopy({ isShort, isLeaving }: Report): boolean {
-  return !isShort && !isLeaving;
+function keepsCopy({ isShort, isLeaving, isStopping }: Report): boolean {
+  return !isShort && !isLeaving && !isStopping;
 }
 
 /** Returns whether a member has all wanted values, apart from holes: what it has lost only counts if it's `readable` elsewhere. */
@@ -287,8 +332,4 @@ function hasAll({ firstValue, stored, lost }: Report, wanted: Ranges, readable: 
 
 function readableIn(reports: readonly Report[]): Ranges {
   return reports.flatMap(({ stored, lost }) => without(stored, lost));
-}
-
-function common(ranges: Ranges, others: Ranges): Ranges {
-  return without(ranges, without(ranges, others));
 }

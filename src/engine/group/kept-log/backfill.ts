@@ -1,0 +1,244 @@
+// Copies the parts of the kept log that this node lacks from the other members, while the node already votes (decision 79).
+//
+// It works backward from the beginning of the node's log, so the stored log stays one range: a restart continues where it begins, and a
+// source that trims needs to keep nothing for the copy. Each step does one of three things:
+//
+// - It joins a detached range that ends where the log begins, without copying it.
+// - It stores the page of entries before the log, if their checksums lead to the log's first entry.
+// - It passes a hole, but only after every member has answered that it lacks those instances. A member that doesn't answer might have
+//   them, so the copy then waits, and the node reports that it's unfinished. If silence made a hole, a link that breaks for a second would
+//   turn the rest of the copy into one, and the node would call itself complete.
+//
+// Once the log goes back far enough, it keeps asking for its holes and damaged records, less and less often.
+import type { Entry } from '../../../core/effects.js';
+import type { InstanceId, NodeId } from '../../../core/ids.js';
+import { InvariantBroken } from '../../../core/invariant.js';
+import { TEACH_BYTES_MAX } from '../../../core/limits.js';
+import type { InstanceRange } from '../../log-store.js';
+import { rangeAt } from '../../ranges.js';
+import type { GroupComponents } from '../group-components.js';
+import type { GroupHealth } from '../guards/group-health.js';
+import type { ProgressReports } from '../guards/progress-reports.js';
+import { isChain } from '../log/checksum.js';
+import type { KeptLog } from './kept-log.js';
+import { ReadAhead } from './read-ahead.js';
+import type { StoredLog } from './stored-log.js';
+
+/** What this component uses. */
+interface Uses
+  extends Pick<GroupComponents, 'capacity' | 'clock' | 'fatal' | 'logCache' | 'loop' | 'self' | 'trace' | 'tracker'> {
+  readonly health: GroupHealth;
+  readonly keptLog: KeptLog;
+  readonly progress: ProgressReports;
+  readonly storedLog: StoredLog;
+}
+
+/** Pause after an attempt that copied nothing. Doubles up to the maximum, which is longer if only holes are left, or a member is down. */
+const RETRY_MS = 100;
+const RETRY_MS_MAX = 2000;
+const WAITING_RETRY_MS_MAX = 60_000;
+
+export class Backfill {
+  readonly #group: Uses;
+  #isCopying = false;
+  /** Whether the last attempt found neither the next instance nor a hole. */
+  #isBlocked = false;
+  /** The version of the members at the last call of `consider`. */
+  #membersVersion: InstanceId = -1;
+  #pauseMs = RETRY_MS;
+  /** Set during a pause. */
+  #endPause: (() => void) | null = null;
+  #isClosed = false;
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#endPause?.();
+  }
+
+  /** The members that are down, if the copy waits for their answer because no other one can read the next instance. */
+  get awaited(): readonly NodeId[] {
+    const { tracker } = this.#group;
+    return this.#isBlocked ? tracker.current.members.flatMap(({ id }) => (tracker.isLive(id) ? [] : id)) : [];
+  }
+
+  /** Called when a checkpoint has replaced the log. */
+  installed(): void {
+    this.#forgetUncopied();
+    this.retry();
+  }
+
+  /** A longer retention must not bring back what this node didn't copy. */
+  #forgetUncopied(): void {
+    const { keptLog } = this.#group;
+    keptLog.forgetBelow(keptLog.firstKept);
+  }
+
+  /** Begins to copy what this node lacks. Called after each applied entry. */
+  consider(): void {
+    const { version } = this.#group.tracker.current;
+    // The member that the copy waits for may have been removed.
+    if (version !== this.#membersVersion) this.#endPause?.();
+    this.#membersVersion = version;
+    if (this.#isCopying || this.#isDone) return;
+    this.#isCopying = true;
+    void this.#copy();
+  }
+
+  /** Like `consider`, but also ends a pause. Called when another member might have what this node lacks. */
+  retry(): void {
+    this.#pauseMs = RETRY_MS;
+    this.#endPause?.();
+    this.consider();
+  }
+
+  get #isDone(): boolean {
+    const { keptLog } = this.#group;
+    return this.#isClosed || (keptLog.isComplete && keptLog.unreadable.length === 0);
+  }
+
+  /** If the store failed during the installation of a checkpoint, its log ends before the one in memory begins. */
+  get #mayWrite(): boolean {
+    const { health, logCache, loop } = this.#group;
+    return !this.#isClosed && (loop.replica?.open ?? -1) >= logCache.logStart && !health.isCorrupt;
+  }
+
+  async #copy(): Promise<void> {
+    const { clock, fatal, keptLog, trace } = this.#group;
+    const source = new ReadAhead(async (from, limit) => {
+      const found = await keptLog.find(from, limit, TEACH_BYTES_MAX);
+      return 'isLost' in found ? [] : found;
+    }, clock);
+    while (!this.#isDone) {
+      this.#report();
+      const hasAdvanced = await this.#advance(source).catch((error: unknown) => {
+        if (error instanceof InvariantBroken) fatal(error);
+        if (!this.#isClosed) trace({ name: 'fetch-failed', level: 'warn', fields: { reason: String(error) } });
+        return false;
+      });
+      if (hasAdvanced) this.#pauseMs = RETRY_MS;
+      else if (!this.#isDone) await this.#pause();
+    }
+    this.#isCopying = false;
+    if (!this.#isClosed) this.#report();
+  }
+
+  #pause(): Promise<void> {
+    const ms = this.#pauseMs;
+    const isWaiting = this.#group.keptLog.isComplete || this.awaited.length > 0;
+    this.#pauseMs = Math.min(2 * ms, isWaiting ? WAITING_RETRY_MS_MAX : RETRY_MS_MAX);
+    this.#report();
+    return new Promise((resolve) => {
+      const timer = this.#group.clock.after(ms, () => this.#endPause?.());
+      this.#endPause = () => {
+        this.#endPause = null;
+        timer.cancel();
+        resolve();
+      };
+    });
+  }
+
+  #report(): void {
+    const { clock, keptLog, progress, self, tracker } = this.#group;
+    const { missingBytes } = keptLog;
+    if (missingBytes === 0 && tracker.missingBytesAt(self) === 0) return;
+    tracker.lacks(self, missingBytes);
+    progress.advanced(clock.now());
+  }
+
+  /** Returns false if the next attempt should wait. */
+  async #advance(source: ReadAhead): Promise<boolean> {
+    const { keptLog } = this.#group;
+    if (!this.#mayWrite) return false;
+    if (!keptLog.isComplete && ((await this.#joinDetached()) || (await this.#extend(source)))) {
+      this.#isBlocked = false;
+      if (keptLog.isComplete) this.#forgetUncopied();
+      return true;
+    }
+    let hasFilled = false;
+    for (const range of keptLog.unreadable.toReversed()) hasFilled = (await this.#fill(range, source)) || hasFilled;
+    return hasFilled;
+  }
+
+  /** Returns whether a detached range ended where the log began, and is now a part of it. */
+  async #joinDetached(): Promise<boolean> {
+    const { logCache, storedLog } = this.#group;
+    const { storeStart: end } = logCache;
+    const { cuts } = storedLog;
+    const range = rangeAt(storedLog.detached, end - 1);
+    if (range === undefined) return false;
+    const { entries, lacks } = await storedLog.holding(end - 1, 1);
+    await this.#mustLeadTo(end, entries);
+    // The last readable entry is written again, because a store's log ends with its newest record, and may not have one yet.
+    const last = lacks !== null && lacks.first > range.first ? await storedLog.read(lacks.first - 1, 1, 1) : entries;
+    return this.#mayWrite && storedLog.extend({ first: range.first, end }, last, [], cuts);
+  }
+
+  /** Stores the entries before the log, or passes a hole there. Returns whether the log now begins earlier. */
+  async #extend(source: ReadAhead): Promise<boolean> {
+    const { capacity, keptLog, logCache, storedLog } = this.#group;
+    const { logStart, storeStart: end } = logCache;
+    const { cuts } = storedLog;
+    // Copying only a part would make the disk short of space, so that it would be deleted again.
+    if (!capacity.hasSpare(keptLog.missingBytes) || end > logCache.lastChosen + 1) return false;
+    const page = [...(await source.before(keptLog.firstKept, logStart))];
+    const holes = page.length === 0 ? await this.#holeBefore(logStart) : [];
+    const first = page[0]?.instance ?? holes[0]?.first;
+    if (first === undefined) return false;
+    // These were learned again, and are only in memory.
+    if (end > logStart) page.push(...(await logCache.read(logStart, end - logStart, Number.POSITIVE_INFINITY)));
+    await this.#mustLeadTo(end, page);
+    return this.#mayWrite && storedLog.extend({ first, end }, page, holes, cuts);
+  }
+
+  /** Returns the instances right before `end` that every member lacks, if there are any. */
+  async #holeBefore(end: InstanceId): Promise<readonly InstanceRange[]> {
+    const found = await this.#group.keptLog.find(end - 1, 1, 1);
+    this.#isBlocked = 'isLost' in found && !found.isLost;
+    if (!('isLost' in found) || found.first >= end) return [];
+    return found.isLost ? [{ first: found.first, end }] : [];
+  }
+
+  /** Stores what any member has of this unreadable range. Returns whether there was anything. */
+  async #fill(range: InstanceRange, source: ReadAhead): Promise<boolean> {
+    const { capacity, keptLog, storedLog } = this.#group;
+    // This finds the damaged neighbours of a damaged record.
+    const { lacks } = await storedLog.holding(range.first, 1);
+    const first = Math.max(keptLog.firstKept, Math.min(range.first, lacks?.first ?? range.first));
+    let hasFilled = false;
+    // A store that is short of space is repaired, too, because its copy may be needed.
+    for (
+      let { end } = range;
+      end > first && this.#mayWrite && capacity.hasRoomFor(keptLog.bytesOf([{ first, end }]));
+    ) {
+      const page = await source.before(first, end);
+      const found = page.length > 0 ? page : await keptLog.find(end - 1, 1, 1);
+      if ('isLost' in found) {
+        end = Math.min(found.first, end - 1);
+        continue;
+      }
+      await this.#mustLeadTo(end, found);
+      end -= found.length;
+      // The disk may have returned them in the meantime.
+      if (!this.#mayWrite || !found.some(({ instance }) => rangeAt(storedLog.unreadable, instance))) continue;
+      await storedLog.fill(found);
+      hasFilled = true;
+    }
+    return hasFilled;
+  }
+
+  /** Throws unless the checksums show that these are the entries before `end`. Before a hole, they only have to fit each other. */
+  async #mustLeadTo(end: InstanceId, page: readonly Entry[]): Promise<void> {
+    const { replica } = this.#group.loop;
+    const last = page.at(-1);
+    if (last === undefined) return;
+    const fits =
+      replica?.open === end
+        ? isChain(page) && last.checksum === replica.checksum
+        : isChain([...page, ...(await this.#group.storedLog.read(end, 1, 1))]);
+    if (!fits) throw new Error(`the instances before ${end} do not match the log of this node`);
+  }
+}

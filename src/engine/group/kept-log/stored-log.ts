@@ -1,0 +1,299 @@
+// What this node's store has of a group's log. This class reads it, knows what it lacks, and makes every change to its beginning.
+//
+//     [=== detached ===)?          [=== detached ===)     [=====  hole  =====x========= the log ==========]?
+//                      |                                  |                  |                             |
+//              an undecided vote                       logStart      a damaged record                the open vote
+//
+// The log is one range, which Paxos extends at its end and backfill.ts at its beginning. Installing a checkpoint deletes nothing: the log
+// then begins after the checkpoint, and the former one stays in the store as a detached range, until the backfill reaches it or it expires.
+//
+// That includes the newest record, even if it's only a vote. A follower doesn't write down that a value was chosen, because its next
+// record implies that, so after a restart an acknowledged value looks like any other vote. If the only other voter that stored it has lost
+// its disk, that vote is the last copy. This node can't tell whether it was chosen, so it keeps the record as an undecided vote, never
+// reads it as an entry, and offers it to readers, which can prove it with the checksum of the next instance (kept-log.ts).
+//
+// The invariants:
+//
+// 1. The holes and undecided votes in memory are exactly those in the store's variables (gaps.ts), once the current flush has ended. Every
+//    change writes the variable in the same flush as the records, and neither is ever adjusted in memory alone. A mark below the first
+//    stored record is harmless, because whatever brings that instance back either writes it or marks it again.
+// 2. Nothing is written in place of a damaged record but its own value, and each read tries it again, so it's back as soon as the disk
+//    returns it.
+// 3. A trim and an extension never overlap in the store, which doesn't order them. A trim waits for a running extension, and no extension
+//    starts during a trim. Otherwise one could undo the other, and the log in memory wouldn't begin where the stored one does.
+import type { Entry } from '../../../core/effects.js';
+import type { InstanceId } from '../../../core/ids.js';
+import { TEACH_BYTES_MAX, TEACH_ENTRIES_MAX } from '../../../core/limits.js';
+import { clipRanges, type InstanceRange, type StoredGroup, type StoreWrite } from '../../log-store.js';
+import type { LogReply } from '../../messages.js';
+import { common, END_OF_LOG, rangeAt, rangesOf, unionOf, without } from '../../ranges.js';
+import type { GroupComponents } from '../group-components.js';
+import { entriesOf, RecordLost } from '../log/log-cache.js';
+import { countBeforeHole, holesIn, holesVariable, undecidedIn, undecidedVariable } from './gaps.js';
+
+/** What this component uses. */
+type Uses = Pick<GroupComponents, 'id' | 'logCache' | 'loop' | 'recordDamaged' | 'store'>;
+
+type Ranges = readonly InstanceRange[];
+
+export type Holding = Pick<LogReply, 'entries' | 'lacks' | 'votes'>;
+
+/** The answer of a store that can't tell what it has. */
+export const UNKNOWN: Holding = { entries: [], lacks: null, votes: [] };
+
+/** Records that are tried on each side of a damaged one. A longer run is found in several steps. */
+const PROBES_MAX = 1000;
+
+export class StoredLog {
+  readonly #group: Uses;
+  /** The chosen entries at the last load or installation, oldest first. Only those before `logStart` count as detached. */
+  #chosen: Ranges = [];
+  /** The instance of the newest record at the last load, if that was a vote. */
+  #loadedVote: InstanceId | null = null;
+  #holes: Ranges = [];
+  #undecided: Ranges = [];
+  /** Former holes whose records aren't on disk yet. */
+  #filling: Ranges = [];
+  /** Records whose last read failed. */
+  #damaged: Ranges = [];
+  /** Until this resolves, a detached range may have a vote in place of a chosen entry. */
+  #detaching: Promise<unknown> = Promise.resolve();
+  #extending: Promise<unknown> = Promise.resolve();
+  /** Trims that haven't reached the store. */
+  #trims = 0;
+  #cuts = 0;
+  /** The highest instance that the log was trimmed to since the last extension began, or END_OF_LOG if it was detached. */
+  #cutAt: InstanceId = 0;
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  /** Called each time the store was opened. */
+  loaded({ detached = [], firstKept, last, variables }: StoredGroup): void {
+    this.#holes = holesIn(variables);
+    this.#undecided = undecidedIn(variables);
+    this.#filling = [];
+    const end = last === null ? firstKept : last.instance + Number(last.chosen);
+    this.#chosen = [...without(detached, this.#undecided), { first: firstKept, end }];
+    this.#loadedVote = last?.chosen === false ? last.instance : null;
+    this.#detaching = Promise.resolve();
+    this.#extending = Promise.resolve();
+  }
+
+  // ------------------------------------------------------------------------------------ what it has
+
+  /** The chosen entries before the log, oldest first. */
+  get detached(): Ranges {
+    return clipRanges(this.#chosen, { first: 0, end: this.#group.logCache.logStart });
+  }
+
+  /** The detached ranges, and then the log, which may be empty. They include holes and damaged records. */
+  get ranges(): Ranges {
+    const { logStart, lastChosen } = this.#group.logCache;
+    return [...this.detached, { first: logStart, end: lastChosen + 1 }];
+  }
+
+  /** Like `ranges`, but only what would survive a crash now. */
+  get durable(): Ranges {
+    const { logCache, loop } = this.#group;
+    const open = loop.replica?.open ?? 0;
+    const end = loop.isWriting ? Math.min(open, logCache.durableThrough + 1) : open;
+    return clipRanges([...this.detached, { first: logCache.storeStart, end }], { first: 0, end: END_OF_LOG });
+  }
+
+  /** The parts of `ranges` that this node knows it can't read. */
+  get unreadable(): Ranges {
+    if (this.#holes.length + this.#filling.length + this.#damaged.length === 0) return [];
+    const all = unionOf(this.#holes, this.#filling, this.#damaged);
+    return this.ranges.flatMap((range) => clipRanges(all, range));
+  }
+
+  /** The instance after the last chosen one in the store. It's beyond the replica's if the node has lost its checkpoint. */
+  get #chosenEnd(): InstanceId {
+    return Math.max(this.#group.loop.replica?.open ?? 0, this.#chosen.at(-1)?.end ?? 0);
+  }
+
+  /** The instance of the newest record, if that's a vote. The replica doesn't know it while the node may not vote. */
+  get #openVote(): Ranges {
+    const { replica } = this.#group.loop;
+    const first = this.#chosenEnd;
+    const isVote = this.#loadedVote === first || (replica?.open === first && replica.acceptor.vote !== null);
+    return isVote ? [{ first, end: first + 1 }] : [];
+  }
+
+  /** Where the store must not be read. */
+  get #gaps(): Ranges {
+    return this.#filling.length === 0 ? this.#holes : unionOf(this.#holes, this.#filling);
+  }
+
+  // ------------------------------------------------------------------------------------ reading
+
+  /** Like LogCache.read, but also reads detached ranges, and returns nothing for a hole or a damaged record. */
+  async read(from: InstanceId, limit: number, bytesMax: number): Promise<readonly Entry[]> {
+    const { logCache } = this.#group;
+    const count = countBeforeHole(this.#gaps, from, limit);
+    try {
+      const entries = await (from < logCache.logStart
+        ? this.#readDetached(from, count, bytesMax)
+        : logCache.read(from, count, bytesMax));
+      if (this.#damaged.length > 0) this.#damaged = without(this.#damaged, rangesOf(entries));
+      return entries;
+    } catch (error) {
+      if (!(error instanceof RecordLost)) throw error;
+      this.failedToRead(from);
+      return [];
+    }
+  }
+
+  /** Called when the store works, but doesn't return this record. */
+  failedToRead(instance: InstanceId): void {
+    if (rangeAt(this.#damaged, instance) !== undefined) return;
+    this.#damaged = unionOf(this.#damaged, [{ first: instance, end: instance + 1 }]);
+    this.#group.recordDamaged(instance);
+  }
+
+  async #readDetached(from: InstanceId, limit: number, bytesMax: number): Promise<readonly Entry[]> {
+    const { id, store } = this.#group;
+    const range = rangeAt(this.detached, from);
+    if (range === undefined || limit <= 0) return [];
+    await this.#detaching;
+    const records = await store.read(id, from, Math.min(limit, range.end - from), bytesMax);
+    return rangeAt(this.detached, from) === undefined ? [] : entriesOf(records, id, from);
+  }
+
+  /** Returns the entries from `from` on, or else what this store lacks around it. Throws if the store fails. */
+  async holding(from: InstanceId, limit: number): Promise<Holding> {
+    const absent = this.#absentAround(from);
+    if (absent !== undefined) return absent === null ? UNKNOWN : this.#lacking(from, absent);
+    const entries = await this.read(from, Math.min(limit, TEACH_ENTRIES_MAX), TEACH_BYTES_MAX);
+    // A read is also empty if the beginning of the log has moved in the meantime.
+    if (entries.length > 0 || rangeAt(this.#damaged, from) === undefined) return { ...UNKNOWN, entries };
+    let [first, end] = [from, from + 1];
+    while (from - first < PROBES_MAX && first > 0 && (await this.#isDamaged(first - 1))) first--;
+    while (end - from < PROBES_MAX && (await this.#isDamaged(end))) end++;
+    return { ...UNKNOWN, lacks: { first, end } };
+  }
+
+  /** The answer never spans a vote, so that a reader asks for that instance before it takes it for lost. */
+  async #lacking(from: InstanceId, absent: InstanceRange): Promise<Holding> {
+    const { id, store } = this.#group;
+    const lacks = rangeAt(without([absent], [...this.#undecided, ...this.#openVote]), from);
+    if (lacks !== undefined) return { ...UNKNOWN, lacks };
+    const records = await store.read(id, from, 1, 1);
+    const votes = records.length === 0 ? [] : entriesOf(records, id, from);
+    return { entries: [], lacks: { first: from, end: from + 1 }, votes };
+  }
+
+  async #isDamaged(instance: InstanceId): Promise<boolean> {
+    if (this.#absentAround(instance) !== undefined) return false;
+    return (await this.read(instance, 1, 1)).length === 0 && rangeAt(this.#damaged, instance) !== undefined;
+  }
+
+  /** Returns undefined if the store should have this instance, and null if it has it, but can't read it yet. */
+  #absentAround(instance: InstanceId): InstanceRange | null | undefined {
+    const { ranges } = this;
+    if (rangeAt(this.#filling, instance) !== undefined) return null;
+    if (rangeAt(ranges, instance) !== undefined) return rangeAt(this.#holes, instance);
+    const next = ranges.find(({ first }) => instance < first);
+    // A node that has lost its checkpoint must replay its log before it can read it.
+    if (next === undefined) return instance < this.#chosenEnd ? null : { first: this.#chosenEnd, end: END_OF_LOG };
+    return { first: ranges.findLast(({ end }) => end <= instance)?.end ?? 0, end: next.first };
+  }
+
+  // ------------------------------------------------------------------------------------ changing it
+
+  /** Incremented by each trim and installation, after which an extension that was planned earlier might not fit the log. */
+  get cuts(): number {
+    return this.#cuts;
+  }
+
+  /**
+   * Makes the log begin at `instance`, and keeps all records. Must be called before the log cache and the replica move there. Resolves
+   * when that is on disk.
+   */
+  detach(instance: InstanceId): Promise<unknown> {
+    const log = { first: this.#group.logCache.storeStart, end: this.#chosenEnd };
+    const vote = clipRanges(this.#openVote, { first: log.first, end: instance });
+    this.#chosen = [...clipRanges(this.#chosen, { first: 0, end: log.first }), log];
+    this.#cut(END_OF_LOG);
+    const marks = this.#mark(this.#holes, unionOf(this.#undecided, vote));
+    this.#detaching = this.#flush([{ type: 'begin', instance, detachesBefore: log.end + vote.length }, ...marks]);
+    return this.#detaching;
+  }
+
+  /** Deletes the records below this instance. Only trimmer.ts may call this. Resolves when the store has freed their space. */
+  async trim(before: InstanceId): Promise<void> {
+    const { id, logCache, store } = this.#group;
+    logCache.beginsAt(before);
+    this.#chosen = clipRanges(this.#chosen, { first: before, end: END_OF_LOG });
+    this.#cut(before);
+    this.#trims++;
+    try {
+      await this.#extending;
+      await store.trim(id, before);
+    } finally {
+      this.#trims--;
+    }
+  }
+
+  #cut(instance: InstanceId): void {
+    this.#cuts++;
+    this.#cutAt = Math.max(this.#cutAt, instance);
+  }
+
+  /**
+   * Makes the log begin at `range.first` instead of `range.end`. Each instance in between must be detached, or among the entries or the
+   * holes. Returns false without writing anything if `cuts` has changed, or a trim is running.
+   */
+  async extend(range: InstanceRange, entries: readonly Entry[], holes: Ranges, cuts: number): Promise<boolean> {
+    const { logCache } = this.#group;
+    if (cuts !== this.#cuts || this.#trims > 0) return false;
+    this.#cutAt = 0;
+    const written = this.#write(entries, holes, { type: 'extend', instance: range.first, before: range.end });
+    this.#extending = written;
+    await written;
+    const start = Math.max(range.first, this.#cutAt);
+    if (start < logCache.logStart) logCache.extended(start);
+    return true;
+  }
+
+  /** Stores entries in place of holes or damaged records. Like `extend`, it must not be called before the last call has settled. */
+  fill(entries: readonly Entry[]): Promise<void> {
+    return this.#write(entries, []);
+  }
+
+  /** Called with the entries that the replica has learned. It learns those in a hole again if the node has lost its checkpoint. */
+  learned(entries: readonly Entry[]): void {
+    if (this.#holes.length + this.#undecided.length === 0) return;
+    const learned = rangesOf(entries);
+    // If the flush fails, the store is opened and loaded again.
+    this.#flush(this.#mark(without(this.#holes, learned), without(this.#undecided, learned))).catch(() => undefined);
+  }
+
+  async #write(entries: readonly Entry[], holes: Ranges, ...others: StoreWrite[]): Promise<void> {
+    const written = rangesOf(entries);
+    this.#filling = common(this.#holes, written);
+    const marks = this.#mark(without(unionOf(this.#holes, holes), written), without(this.#undecided, written));
+    await this.#flush([...others, ...entries.map(recordOf), ...marks]);
+    this.#filling = [];
+    this.#damaged = without(this.#damaged, written);
+  }
+
+  /** Changes the holes and the undecided votes, and returns the writes that must store the change. */
+  #mark(holes: Ranges, undecided: Ranges): readonly StoreWrite[] {
+    const before = [holesVariable(this.#holes), undecidedVariable(this.#undecided)];
+    this.#holes = holes;
+    this.#undecided = undecided;
+    return [holesVariable(holes), undecidedVariable(undecided)].filter(({ json }, at) => json !== before[at]?.json);
+  }
+
+  /** Puts all writes into the next flush. */
+  #flush(writes: readonly StoreWrite[]): Promise<unknown> {
+    return Promise.all(writes.map((write) => this.#group.loop.writeDurably(write)));
+  }
+}
+
+function recordOf({ instance, ballot, checksum, value }: Entry): StoreWrite {
+  return { type: 'record', instance, ballot, chosen: true, checksum, value };
+}

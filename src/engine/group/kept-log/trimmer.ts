@@ -1,0 +1,118 @@
+// Deletes the oldest records of a group's log. This is the only place that does, whether they have expired, were left behind by an
+// installed checkpoint, or must make way on a full disk. bounds.ts says how far it may go, and this class only decides when.
+import type { InstanceId } from '../../../core/ids.js';
+import { retentionAdvice } from '../../../state/retention-advice.js';
+import type { LogUse, StoreUser } from '../../loop/store-capacity.js';
+import type { GroupComponents } from '../group-components.js';
+import type { GroupHealth } from '../guards/group-health.js';
+import type { Backfill } from './backfill.js';
+import type { LogDemands } from './bounds.js';
+import type { CopyTracker } from './copy-tracker.js';
+import type { KeptLog } from './kept-log.js';
+import type { StoredLog } from './stored-log.js';
+
+/** What this component uses. */
+interface Uses extends Pick<GroupComponents, 'capacity' | 'loop' | 'name' | 'replicated' | 'self' | 'trace'> {
+  readonly backfill: Backfill;
+  readonly copyTracker: CopyTracker;
+  readonly health: GroupHealth;
+  readonly keptLog: KeptLog;
+  readonly storedLog: StoredLog;
+  /** A function, because the checkpoints call this class, and are created after it. */
+  checkpoints(): CheckpointsOfLog;
+}
+
+export interface CheckpointsOfLog extends Pick<LogDemands, 'fallback'> {
+  /** The checkpoints that peers are fetching. They need the log after them next. */
+  readonly sending: readonly { readonly instance: InstanceId }[];
+  /** Takes a checkpoint if one is due, and then calls `Trimmer.consider`. */
+  consider(): void;
+}
+
+/** The log is trimmed when a twentieth of what stays is to go, which makes trimming cheap per instance. */
+const TRIM_SHARE = 20;
+
+export class Trimmer implements StoreUser {
+  readonly #group: Uses;
+  /** The first instance that each running backup needs. */
+  readonly #backups: InstanceId[] = [];
+  #isTrimming = false;
+  #isClosed = false;
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#group.capacity.remove(this);
+  }
+
+  get use(): LogUse {
+    const { keptLog, name, replicated } = this.#group;
+    const logBytes = keptLog.storedBytesFrom(0);
+    const keptBytes = replicated.settings.retention.trimming === 'paused' ? logBytes : keptLog.keptBytes;
+    return { group: name, logBytes, keptBytes, advice: (isOwn) => retentionAdvice(replicated, name, keptBytes, isOwn) };
+  }
+
+  giveBack(): void {
+    if (this.#group.capacity.free <= 0) this.consider(true);
+    this.#group.checkpoints().consider();
+  }
+
+  /** Keeps this node's log from `first` on until the promise resolves, unless the store needs the space for new writes. */
+  hold(first: InstanceId, until: Promise<void>): void {
+    this.#backups.push(first);
+    void until.then(() => {
+      this.#backups.splice(this.#backups.indexOf(first), 1);
+      this.consider();
+    });
+  }
+
+  /** Trims the log if that's worthwhile. `isUrgent`: even a few instances are worth it. */
+  consider(isUrgent = false): void {
+    const { capacity, copyTracker, health, keptLog, loop, self, trace } = this.#group;
+    if (this.#isClosed || this.#isTrimming || loop.replica === null || health.isCorrupt) return;
+    const { firstKept, firstRetained, firstValue, trimBefore, evictBefore } = keptLog.boundsFor(this.#demands);
+    const before = evictBefore > trimBefore && copyTracker.canDoWithout(self, evictBefore) ? evictBefore : trimBefore;
+    if (!this.#isWorthwhile(before, isUrgent)) return;
+    if (before > Math.max(firstKept, firstRetained))
+      trace({ name: 'log-shortened', level: 'warn', fields: { before, detail: capacity.warning() } });
+    this.#isTrimming = true;
+    void this.#trim(before, firstValue).finally(() => {
+      this.#isTrimming = false;
+      // Entries applied in the meantime did not start a trim, and the next entry may come late.
+      this.consider();
+    });
+  }
+
+  get #demands(): LogDemands {
+    const { capacity } = this.#group;
+    const { fallback, sending } = this.#group.checkpoints();
+    const holds = [...this.#backups, ...sending.map(({ instance }) => instance + 1)];
+    return { fallback, holds, isShort: capacity.isShort, bytesMax: capacity.logBytesMax(this) };
+  }
+
+  #isWorthwhile(before: InstanceId, isUrgent: boolean): boolean {
+    const { replicated, storedLog } = this.#group;
+    const { first = before, end = before } = storedLog.ranges[0] ?? {};
+    // A trim that removes nothing would be followed by the next one forever.
+    if (before <= first) return false;
+    // A detached range can have few instances that fill the disk, and nothing else might expire for a long time.
+    return isUrgent || end <= before || before - first >= (replicated.applied + 1 - before) / TRIM_SHARE;
+  }
+
+  /** Evicted values aren't forgotten, so they can still be read through this node, and are copied again when they fit. */
+  async #trim(before: InstanceId, firstValue: InstanceId): Promise<void> {
+    const { backfill, keptLog, storedLog, trace } = this.#group;
+    const trimmed = storedLog.trim(before);
+    keptLog.forgetBelow(Math.min(before, firstValue));
+    backfill.retry();
+    try {
+      await trimmed;
+    } catch (error) {
+      // These entries are no longer read, and the next trim removes them too.
+      trace({ name: 'trim-failed', level: 'warn', fields: { before, reason: String(error) } });
+    }
+  }
+}

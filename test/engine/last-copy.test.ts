@@ -1,0 +1,300 @@
+// The last copy of a value survives an installed checkpoint, an interrupted copy, and a server that is told to stop.
+// only in test:all
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { InstanceId, NodeId } from '../../src/core/ids.js';
+import { holesIn, undecidedIn } from '../../src/engine/group/kept-log/gaps.js';
+import { copyGroup, planGathering } from '../../src/engine/offline/gather-groups.js';
+import { jsonDraft } from '../../src/state/state-machine.js';
+import { MemoryDisk } from '../../src/store/segments/memory-disk.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { Cluster, type SentMessage } from '../sim/cluster.js';
+import { damage, hasEntries, isReady, post, renew, trimmed, valuesAt } from './kept-log.js';
+
+const hasLoss = (cluster: Cluster) => cluster.events.some(({ name }) => name === 'values-lost');
+const isFromLog = ({ message }: SentMessage) => message.type === 'teach' || message.type === 'log-reply';
+
+// -------------------------------------------------------------------------------------- open votes
+
+/**
+ * Returns a cluster in which a and b have stored a value, and a has lost its disk since. b is down, and its newest record is its vote for
+ * that value. c has a checkpoint that includes it, and the `later` values that followed.
+ */
+async function withLastCopyInVote(later: number) {
+  const cluster = await Cluster.start();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await post(cluster, 3);
+  await cluster.run(100);
+  cluster.kill('c');
+  const [value = 0] = await post(cluster, 1);
+  await cluster.run(100);
+  cluster.kill('b');
+  assert.equal(cluster.disk('b').record(value)?.chosen, false);
+  await cluster.result(cluster.group('a').checkpoints.take());
+  cluster.isLost = isFromLog;
+  await cluster.startNode('c');
+  await install(cluster, 'c', 'a');
+  await post(cluster, later);
+  await cluster.run(100);
+  await cluster.result(cluster.group('c').checkpoints.take());
+  await cluster.wipe('a', 'stopped');
+  return { cluster, value };
+}
+
+async function install(cluster: Cluster, id: NodeId, from: NodeId): Promise<void> {
+  await cluster.run(100);
+  cluster.node(from).main.checkpoints.offer(id, 0);
+  await cluster.until(`${id} has the checkpoint`, () => cluster.disk(id).checkpoint === cluster.disk(from).checkpoint);
+  await cluster.run(100);
+}
+
+async function mustKeepVote(later: number): Promise<void> {
+  const { cluster, value } = await withLastCopyInVote(later);
+  await cluster.startNode('b');
+  await install(cluster, 'b', 'c');
+  cluster.kill('b');
+  cluster.isLost = () => false;
+  for (const id of ['a', 'b']) await cluster.startNode(id);
+  await cluster.until('all have it', () => cluster.ids.every((id) => cluster.disk(id).record(value)?.chosen));
+  for (const id of cluster.ids) assert.deepEqual(await valuesAt(cluster, id, value), ['log'], id);
+  assert.deepEqual(undecidedIn(cluster.disk('b').variables), []);
+  assert.equal(hasLoss(cluster), false);
+}
+
+test('a vote with the last copy of a value survives a checkpoint that ends with it, and a restart', () =>
+  mustKeepVote(0));
+
+test('a vote with the last copy of a value survives a checkpoint that has passed it, and a restart', () =>
+  mustKeepVote(3));
+
+test('a node that lags offers its vote to a member that has passed that instance', async () => {
+  const { cluster, value } = await withLastCopyInVote(3);
+  cluster.isLost = ({ to, message }) => to === 'b' && ['teach', 'checkpoint-offer'].includes(message.type);
+  for (const id of ['a', 'b']) await cluster.startNode(id);
+  await cluster.run(100);
+  assert.deepEqual(await valuesAt(cluster, 'c', value), ['log']);
+  assert.equal(hasLoss(cluster), false);
+});
+
+test('a recovery uses a vote in another store if the next instance proves it', async () => {
+  const { cluster, value } = await withLastCopyInVote(3);
+  cluster.kill('c');
+  const stores = ['b', 'c'].map((id) => cluster.storeOf(id));
+  const sources = await Promise.all(stores.map(async (store) => ({ store, ...(await store.inspect()) })));
+  const to = new SegmentStore(new MemoryDisk());
+  const options = { self: 'c', storeId: (await to.open()).identity, url: null, newGid: 'another', atMs: 0 };
+  const [main = assert.fail()] = await planGathering(sources, () => options, assert.fail);
+  assert.deepEqual(main.older.missing, []);
+  await copyGroup(main, to);
+  assert.equal((await to.read('main', value, 1, 1)).length, 1);
+  await to.close();
+});
+
+test('a vote that was not chosen is never read, although no member has the chosen value', async () => {
+  const cluster = await Cluster.start();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await post(cluster, 3);
+  await cluster.run(100);
+  const instance = cluster.group('a').log.lastChosen + 1;
+  cluster.isLost = ({ from }) => from === 'a';
+  void cluster
+    .group('a')
+    .proposals.submit({ machine: 'log', ...jsonDraft('not chosen') })
+    .catch(String);
+  await cluster.until('a has voted', () => cluster.disk('a').record(instance) !== undefined);
+  cluster.kill('a');
+  cluster.isLost = () => false;
+  await post(cluster, 3, 'b');
+  await cluster.run(100);
+  for (const id of ['b', 'c']) await cluster.result(cluster.group(id).checkpoints.take());
+  await damage(cluster, ['b', 'c'], instance);
+  cluster.isLost = isFromLog;
+  await cluster.startNode('a');
+  await install(cluster, 'a', 'b');
+  cluster.kill('a');
+  cluster.isLost = () => false;
+  await cluster.startNode('a');
+  await cluster.until('a is ready', () => isReady(cluster, 'a'));
+  const answers = await cluster.answers(cluster.ids.map((id) => cluster.group(id).log.instance(instance)));
+  assert.deepEqual(
+    answers.map((answer) => answer.status === 'rejected' && answer.reason.code),
+    ['instance-lost', 'instance-lost', 'instance-lost'],
+  );
+});
+
+// -------------------------------------------------------------------------------------- holes
+
+test('a copy that is interrupted stays unfinished, and the node says so', async () => {
+  const cluster = await Cluster.start();
+  await post(cluster, 3);
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  cluster.isLost = ({ to }) => to === 'c';
+  const [missed = 0] = await post(cluster, 10);
+  await cluster.result(cluster.group('a').checkpoints.take());
+  cluster.isLost = (sent) => sent.to === 'c' && (isFromLog(sent) || sent.message.type === 'accept');
+  await install(cluster, 'c', 'a');
+  await cluster.run(100_000);
+  assert.deepEqual(holesIn(cluster.disk('c').variables), []);
+  assert.equal(isReady(cluster, 'c'), false);
+  cluster.isLost = () => false;
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  assert.ok(cluster.disk('c').record(missed));
+});
+
+test('the hole of a deleted copy does not hide the values of the next one', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  await cluster.result(cluster.node('a').groups.add('acme', { members: ['a'] }));
+  const { id: group } = cluster.node('a').main.replicated.groups.list.added[0] ?? assert.fail();
+  const acme = (id: NodeId) => cluster.group(id, 'acme');
+  const values: InstanceId[] = [];
+  while (values.length < 6)
+    values.push((await cluster.result(acme('a').proposals.submit({ machine: 'log', ...jsonDraft(1) }))).instanceId);
+  const [, , hole = 0] = values;
+  await cluster.result(acme('a').checkpoints.take());
+  const place = async (ids: readonly NodeId[]) => {
+    await cluster.result(cluster.node('a').groups.place('acme', ids));
+    await cluster.run(10_000);
+    assert.deepEqual(
+      cluster.ids.filter((id) => cluster.node(id).group('acme')),
+      ids,
+    );
+  };
+  const restart = async (id: NodeId) => {
+    cluster.kill(id);
+    await cluster.startNode(id);
+    await cluster.run(3000);
+  };
+  await cluster.damageRecord('a', hole, group);
+  await restart('a');
+  await place(['a', 'c']);
+  assert.deepEqual(holesIn(cluster.disk('c', group).variables), [{ first: hole, end: hole + 1 }]);
+  await place(['a']);
+  // This flips the bit back.
+  await cluster.damageRecord('a', hole, group);
+  await restart('a');
+  await place(['c']);
+  await restart('c');
+  assert.equal((await cluster.result(acme('c').log.instance(hole))).values.length, 1);
+});
+
+test('a hole ends when the node learns its instances again', async () => {
+  const cluster = await Cluster.start();
+  const [, , , , hole = 0] = await post(cluster, 8);
+  await cluster.run(100);
+  for (const id of cluster.ids) await cluster.result(cluster.group(id).checkpoints.take());
+  await damage(cluster, ['a', 'b'], hole);
+  await renew(cluster, 'c');
+  await cluster.until('c has the whole log', () => cluster.disk('c').first === 0);
+  cluster.kill('c');
+  cluster.damageCheckpoints('c');
+  // This flips the bit back.
+  await cluster.damageRecord('a', hole);
+  cluster.isLost = ({ to, message }) => to === 'c' && ['log-reply', 'checkpoint-offer'].includes(message.type);
+  await cluster.startNode('c');
+  await cluster.until('c has learned the instance', () => cluster.disk('c').record(hole) !== undefined);
+  assert.deepEqual(holesIn(cluster.disk('c').variables), []);
+});
+
+// -------------------------------------------------------------------------------------- stopping
+
+/** Tells the node to stop, as a signal would. The result is set when it has finished, or given up. */
+function stop(cluster: Cluster, id: NodeId) {
+  const node = cluster.node(id);
+  const result: { lastCopy?: string | null } = {};
+  void node
+    .leave(60_000)
+    .then((hasLeft) => node.drain(1000, hasLeft ? 60_000 : 0))
+    .then(() => {
+      result.lastCopy = node.lastCopy;
+    });
+  return result;
+}
+
+/** Returns a cluster in which s was removed, and is still sending the only copy of a group. */
+async function withRemovedServer(isLost = hasEntries) {
+  const cluster = await Cluster.start({ nodes: ['a'], leaseMs: 1000 });
+  await cluster.join('s', true);
+  await cluster.until('s is ready', () => isReady(cluster, 's'));
+  await cluster.result(cluster.node('a').groups.add('acme', { members: ['s'] }));
+  await cluster.until('s has the group', () => cluster.node('s').group('acme') !== undefined);
+  const { checkpoints, proposals } = cluster.group('s', 'acme');
+  await cluster.result(checkpoints.setRetention({ keepInstances: 60, keepDays: 0 }));
+  for (let value = 0; value < 120; value++)
+    await cluster.result(proposals.submit({ machine: 'log', ...jsonDraft(value) }));
+  await cluster.result(checkpoints.take());
+  cluster.isLost = isLost;
+  await cluster.result(cluster.group('a').members.remove('s'));
+  await cluster.run(3000);
+  return cluster;
+}
+
+async function mustWaitForLinks(cluster: Cluster): Promise<void> {
+  const stopped = stop(cluster, 's');
+  await cluster.run(1000);
+  cluster.kill('a');
+  await cluster.run(20_000);
+  assert.deepEqual(stopped, {});
+  cluster.isLost = () => false;
+  await cluster.startNode('a');
+  await cluster.run(30_000);
+  assert.deepEqual(stopped, { lastCopy: null });
+}
+
+test('a removed server that loses its links after it has handed its vote over waits for them', async () => {
+  await mustWaitForLinks(await withRemovedServer());
+});
+
+test('a removed server that loses its links while it still has the only vote waits for them', async () => {
+  await mustWaitForLinks(await withRemovedServer(({ message }) => message.type === 'block'));
+});
+
+test('a removed server that has to give up says what only its store has', async () => {
+  const cluster = await withRemovedServer();
+  cluster.kill('a');
+  const stopped = stop(cluster, 's');
+  await cluster.run(130_000);
+  assert.match(stopped.lastCopy ?? '', /instances \d+ to \d+ of group acme, .* keep the store/);
+});
+
+test('a removed server that has not opened its groups since a restart does not leave', async () => {
+  const cluster = await withRemovedServer();
+  for (const id of ['a', 's']) cluster.kill(id);
+  await cluster.startNode('s');
+  const stopped = stop(cluster, 's');
+  await cluster.run(130_000);
+  assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+});
+
+test('servers that were replaced together do not rely on each other when the new ones are cut off', async () => {
+  const { cluster } = await trimmed({ leaseMs: 1000 });
+  cluster.isLost = hasEntries;
+  for (const id of ['d', 'e', 'f']) await cluster.join(id, true);
+  await cluster.run(3000);
+  const stopped = ['a', 'b', 'c'].map((id) => stop(cluster, id));
+  await cluster.run(10_000);
+  for (const id of ['d', 'e', 'f']) cluster.kill(id);
+  await cluster.run(20_000);
+  assert.deepEqual(stopped, [{}, {}, {}]);
+  await cluster.run(110_000);
+  for (const { lastCopy } of stopped) assert.match(lastCopy ?? '', /of group main/);
+});
+
+test('a whole cluster stops cleanly, even if one voter has handed its vote over first', async () => {
+  const { cluster } = await trimmed({ leaseMs: 1000 });
+  await cluster.join('d', true);
+  await cluster.join('e');
+  await cluster.result(cluster.group('a').members.add({ id: 'e', url: 'http://e', role: 'observer' }));
+  await cluster.until('d is ready', () => isReady(cluster, 'd'));
+  const first = stop(cluster, 'a');
+  await cluster.until('d has a vote', () =>
+    cluster.node('a').main.tracker.current.members.some(({ successor }) => successor),
+  );
+  const others = ['b', 'c', 'd'].map((id) => ({ id, stopped: stop(cluster, id) }));
+  for (const { id, stopped } of others) {
+    await cluster.until(`${id} has stopped`, () => stopped.lastCopy === null);
+    cluster.kill(id);
+  }
+  const last = stop(cluster, 'e');
+  await cluster.run(3000);
+  assert.deepEqual([first, last], [{ lastCopy: null }, { lastCopy: null }]);
+});

@@ -1,0 +1,116 @@
+// Mistakes that lose or hide the last copy of a value around a checkpoint, a copy or a stop, or leave known damage unrepaired.
+import { instead, type Mutant, never, scripted, skip } from './mutant.js';
+
+export const LAST_COPY_MUTANTS: readonly Mutant[] = [
+  scripted(
+    'installing a checkpoint drops the open vote',
+    { 'install-keeps-the-vote': instead('const vote = [];') },
+    'test/engine/last-copy.test.ts',
+    'a vote with the last copy of a value survives a checkpoint that has passed it, and a restart',
+  ),
+  scripted(
+    'a reader ignores the votes of other members',
+    { 'votes-of-members-count': skip },
+    'test/engine/last-copy.test.ts',
+    'a node that lags offers its vote to a member that has passed that instance',
+  ),
+  scripted(
+    'a vote is read without proof',
+    { 'votes-need-proof': instead('return votes.slice(0, 1);') },
+    'test/engine/last-copy.test.ts',
+    'a vote that was not chosen is never read, although no member has the chosen value',
+  ),
+  scripted(
+    'an undecided vote counts as chosen after a restart',
+    { 'undecided-votes-are-not-read': ['without(detached, this.#undecided)', 'detached'] },
+    'test/engine/last-copy.test.ts',
+    'a vote that was not chosen is never read, although no member has the chosen value',
+  ),
+  scripted(
+    'a recovery ignores votes',
+    { 'recovery-uses-votes': never },
+    'test/engine/last-copy.test.ts',
+    'a recovery uses a vote in another store if the next instance proves it',
+  ),
+  scripted(
+    'silence makes a hole',
+    { 'silence-makes-no-hole': ['found.isLost', 'found.isLost || found.first > this.#group.keptLog.firstKept'] },
+    'test/engine/last-copy.test.ts',
+    'a copy that is interrupted stays unfinished, and the node says so',
+  ),
+  scripted(
+    'holes before the log are only forgotten in memory',
+    {
+      'memory-has-the-stored-holes': [
+        'holesIn(variables)',
+        'clipRanges(holesIn(variables), { first: firstKept, end: END_OF_LOG })',
+      ],
+    },
+    'test/engine/last-copy.test.ts',
+    'the hole of a deleted copy does not hide the values of the next one',
+  ),
+  scripted(
+    'a hole outlives the entries that were learned in it',
+    { 'learning-ends-holes': skip },
+    'test/engine/last-copy.test.ts',
+    'a hole ends when the node learns its instances again',
+  ),
+  scripted(
+    'a removed server leaves when its links break',
+    { 'silence-confirms-no-copy': ['isGoing || ', ''] },
+    'test/engine/last-copy.test.ts',
+    'a removed server that has to give up says what only its store has',
+  ),
+  scripted(
+    'a removed server leaves with the only vote of a group',
+    { 'removed-voters-keep-their-copy': [' && !isGoing', ''] },
+    'test/engine/last-copy.test.ts',
+    'a removed server that loses its links while it still has the only vote waits for them',
+  ),
+  scripted(
+    'a removed server leaves without having opened its groups',
+    { 'unopened-groups-might-have-values': never },
+    'test/engine/last-copy.test.ts',
+    'a removed server that has not opened its groups since a restart does not leave',
+  ),
+  scripted(
+    'replaced servers count each other as copies',
+    {
+      'only-staying-voters-confirm': instead(
+        'const reports = current.members.flatMap(({ id }) => reportOf(id)); this.#ask(current.members.map(({ id }) => id), this.#stop);',
+      ),
+    },
+    'test/engine/last-copy.test.ts',
+    'servers that were replaced together do not rely on each other when the new ones are cut off',
+  ),
+  scripted(
+    'an observer that is stopped waits for a cluster that is down',
+    { 'handed-over-votes-leave-a-duty': ['hadVote && ', ''] },
+    'test/engine/last-copy.test.ts',
+    'a whole cluster stops cleanly, even if one voter has handed its vote over first',
+  ),
+  scripted(
+    'a checkpoint that could not be sent stays',
+    { 'sent-checkpoints-are-replaced': skip },
+    'test/engine/repairs.test.ts',
+    'a node replaces a checkpoint that it finds damaged while it sends it',
+  ),
+  scripted(
+    'a checkpoint that could not be restored stays',
+    { 'skipped-checkpoints-are-replaced': skip },
+    'test/engine/repairs.test.ts',
+    'a node replaces a checkpoint that it could not start from',
+  ),
+  scripted(
+    'a restart needs a record that is known to be damaged',
+    { 'damaged-records-are-passed': skip },
+    'test/engine/repairs.test.ts',
+    'a single node takes a checkpoint when it finds a damaged record that a restart would need',
+  ),
+  scripted(
+    'an idle node keeps a damaged record',
+    { 'damaged-records-are-fetched': skip },
+    'test/engine/repairs.test.ts',
+    'an idle node repairs a record that it finds damaged when a member asks for it',
+  ),
+];
