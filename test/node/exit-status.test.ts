@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { NodeProcess } from '../cluster/node-process.js';
+import { Cluster } from '../cluster/cluster.js';
+import { eventually, NodeProcess, pause } from '../cluster/node-process.js';
 import { freePort } from '../free-port.js';
 import { scratchDirectory } from '../scratch.js';
 
@@ -38,5 +39,38 @@ test('a node that finds a broken invariant while it starts ends with 70, so that
     assert.match(node.stderr, /^paxmesh: stopped because an invariant is broken: [^\n]+\n$/);
   } finally {
     await node.kill();
+  }
+});
+
+test('a removed server that is forced to stop with the last copy of a value ends with 1, and names its group', async () => {
+  const machines = join(scratchDirectory(), 'machines.mjs');
+  const deploy = (name: string) =>
+    writeFileSync(machines, `export default () => ({ name: '${name}', apply: () => ({ result: null }) });`);
+  deploy('notes');
+  const env = { PAXMESH_MACHINES: machines };
+  const cluster = await Cluster.start({ nodes: 1, env });
+  try {
+    const [a, s] = [cluster.node('a'), await cluster.join('s', env, ['--join'])];
+    await s.untilReady();
+    const headers = { 'content-type': 'application/json' };
+    const body = JSON.stringify({ name: 'acme', members: ['s'] });
+    assert.equal((await fetch(`${a.url}/v1/groups`, { method: 'POST', headers, body })).status, 201);
+    const note = { method: 'POST', headers: { ...headers, 'paxmesh-machine': 'notes' }, body: '1' };
+    await eventually('s has a note', async () => (await fetch(`${s.url}/v1/groups/acme/proposals`, note)).ok);
+    // Without the machine, a can't take the group over.
+    await a.kill();
+    deploy('other');
+    a.start();
+    await cluster.untilReady();
+    assert.equal((await fetch(`${s.url}/v1/groups/main/members/s`, { method: 'DELETE' })).status, 200);
+    s.signal('SIGTERM');
+    await eventually('s waits', () => s.log.includes('waits-for-standby'));
+    await a.kill();
+    await pause(1000);
+    assert.ok(s.isRunning);
+    assert.deepEqual(await s.stop(), { status: 1, signal: null });
+    assert.match(s.stderr, /^paxmesh: no other member has confirmed a copy of instances? .* of group acme, [^\n]+\n$/);
+  } finally {
+    await cluster.close();
   }
 });
