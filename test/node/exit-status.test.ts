@@ -62,7 +62,7 @@ test('a removed server that is forced to stop with the last copy of a value ends
     deploy('other');
     a.start();
     await cluster.untilReady();
-    assert.equal((await fetch(`${s.url}/v1/groups/main/members/s`, { method: 'DELETE' })).status, 200);
+    assert.equal((await fetch(`${s.url}/v1/groups/main/members/s?timeoutMs=4000`, { method: 'DELETE' })).status, 200);
     s.signal('SIGTERM');
     await eventually('s waits', () => s.log.includes('waits-for-standby'));
     await a.kill();
