@@ -4,39 +4,46 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
+import { StoreFenced } from '../../src/engine/errors.js';
 import type { LogStore } from '../../src/engine/log-store.js';
-import { createStore } from '../../src/store/open-store.js';
+import { createStore, type StoreOptions } from '../../src/store/open-store.js';
+import { RedisDisk } from '../../src/store/redis/redis-disk.js';
+import { withFile } from '../../src/store/segments/disk.js';
 import { one, record } from '../../src/testing/conformance/log-store-world.js';
-import { RedisServer } from '../redis-server.js';
+import { ReplicatedRedis } from '../replicated-redis.js';
 
 const RECORD = 'paxmesh:{main/a}:store';
 /** As a service with a log of its own. `CONFIG` stays, for the test to move the replica. */
 const OWN_LOG = { appendonly: 'no', user: 'node on nopass ~* +@all -config' };
+const WITHOUT_WAIT = { user: 'node on nopass ~* +@all -wait' };
 
 async function replicated(t: TestContext, settings: Readonly<Record<string, string>> = {}) {
-  const master = await RedisServer.start({ ...settings, 'repl-diskless-sync-delay': '0' });
-  const replica = await RedisServer.start({ ...settings, replicaof: `127.0.0.1 ${master.port}` });
-  t.after(() => Promise.all([master.stop(), replica.stop()]));
-  const url = settings === OWN_LOG ? `redis://node:x@127.0.0.1:${master.port}?durability=declared` : master.url;
-  return {
-    master,
-    async open(): Promise<LogStore> {
-      const store = await createStore(url, { node: 'a' });
+  const redis = await ReplicatedRedis.start(t, settings);
+  const url = 'user' in settings ? `${redis.url.replace('//', '//node:x@')}?durability=declared` : redis.url;
+  return Object.assign(redis, {
+    async open(options: Partial<StoreOptions> = {}): Promise<LogStore> {
+      const store = await createStore(url, { node: 'a', ...options });
       t.after(() => store.close());
       await store.open();
       return store;
     },
-    /** The replica gets all writes so far, and no later ones. */
-    async detach(): Promise<void> {
-      const changesOn = (server: RedisServer) => server.call('HGET', RECORD, 'changes');
-      while ((await changesOn(replica)) !== (await changesOn(master))) await pause(20);
-      await replica.call('REPLICAOF', 'NO', 'ONE');
+    /** Returns a disk that this process owns, and has written nothing to. */
+    async lock(): Promise<RedisDisk> {
+      const disk = new RedisDisk(url, { node: 'a', allowUnsafe: false });
+      t.after(() => disk.interrupt());
+      await disk.lock();
+      return disk;
     },
-    async failOver(): Promise<void> {
-      await master.kill();
-      await replica.call('CONFIG', 'SET', 'port', String(master.port));
-    },
-  };
+  });
+}
+
+type Redis = Awaited<ReturnType<typeof replicated>>;
+
+/** Opens the store, and votes for an instance. */
+async function vote(redis: Redis, instance: number): Promise<LogStore> {
+  const store = await redis.open();
+  await store.commit(one('main', record(instance, 'x')));
+  return store;
 }
 
 async function keepsVote(store: LogStore): Promise<boolean> {
@@ -78,16 +85,144 @@ test('redis: a node notices that a failover has undone its takeover, and all tha
   assert.equal(await keepsVote(newer), false);
 });
 
-test('redis: a node that starts after a failover only trusts a service with a log of its own', async (t) => {
+test('redis: a node notices that its takeover was undone while its connection stayed open', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  await redis.detach();
+  const store = await vote(redis, 1);
+  await redis.failOverBehindProxy();
+  await assert.rejects(store.commit(one('main', record(2, 'x'))), (error) => !(error instanceof StoreFenced));
+  await store.open();
+  assert.equal(await keepsVote(store), false);
+});
+
+test('redis: a store that was closed cleanly keeps its vote after a failover', async (t) => {
+  const redis = await replicated(t);
+  for (const instance of [0, 1]) await (await vote(redis, instance)).close();
+  await redis.detach();
+  await redis.failOver();
+  // A process that is killed during its start doesn't change that.
+  (await redis.lock()).interrupt();
+  const store = await redis.open();
+  assert.deepEqual([await keepsVote(store), (await store.load('main')).last?.instance], [true, 1]);
+});
+
+test('redis: a store that was not closed only keeps its vote in a service with a log of its own', async (t) => {
   for (const settings of [{}, OWN_LOG]) {
     const redis = await replicated(t, settings);
-    const store = await redis.open();
-    await store.commit(one('main', record(0, 'x')));
-    await store.close();
+    await vote(redis, 0);
     await redis.detach();
     await redis.failOver();
     assert.equal(await keepsVote(await redis.open()), settings === OWN_LOG);
   }
+});
+
+/** Each of these runs after a clean stop, and detaches the replica before the last vote. */
+const lostEnds: Readonly<Record<string, (redis: Redis) => Promise<void>>> = {
+  'lacks the end of the last run': async (redis) => {
+    const store = await vote(redis, 1);
+    await redis.detach();
+    await store.commit(one('main', record(2, 'x')));
+    await store.close();
+  },
+  'only has the takeover of the last run': async (redis) => {
+    await redis.lock();
+    await redis.detach();
+    await (await vote(redis, 1)).close();
+  },
+  'has the stop of a process that was replaced, but not that of its successor': async (redis) => {
+    const older = await redis.lock();
+    const newer = await redis.open();
+    await older.unlock();
+    await redis.detach();
+    await newer.commit(one('main', record(1, 'x')));
+    await newer.close();
+  },
+};
+
+for (const [what, run] of Object.entries(lostEnds)) {
+  test(`redis: a node loses its vote if the promoted replica ${what}`, async (t) => {
+    const redis = await replicated(t);
+    await (await vote(redis, 0)).close();
+    await run(redis);
+    await redis.failOver();
+    assert.equal(await keepsVote(await redis.open()), false);
+  });
+}
+
+test('redis: a clean stop does not hide an earlier failover', async (t) => {
+  const redis = await replicated(t);
+  await vote(redis, 0);
+  await redis.detach();
+  await redis.failOver();
+  await (await redis.lock()).unlock();
+  assert.equal(await keepsVote(await redis.open()), false);
+});
+
+test('redis: a process that finds its takeover undone and dies does not hide that from the next one', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  await redis.detach();
+  const disk = await redis.lock();
+  await redis.failOver();
+  disk.interrupt();
+  await disk.lock();
+  assert.equal(await keepsVote(await redis.open()), false);
+});
+
+test('redis: a clean stop does not hide a failover between the last write and itself', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  const disk = await redis.lock();
+  await redis.detach();
+  await withFile(disk, 'lost', 'write', (file) => file.write(Buffer.from('x'), 0));
+  await redis.failOverBehindProxy();
+  await disk.unlock();
+  assert.equal(await keepsVote(await redis.open()), false);
+});
+
+test('redis: a store does not open while a connected replica still shows its clean stop', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  await redis.untilReplicated();
+  redis.replica.signal('SIGSTOP');
+  for (const _ of ['first', 'second'])
+    await assert.rejects(redis.open({ timeoutMs: 2000 }), /a replica of Redis .* lags behind/);
+  redis.replica.signal('SIGCONT');
+  await redis.detach();
+  await redis.failOver();
+  assert.equal(await keepsVote(await redis.open()), true, 'the refused starts were clean stops');
+});
+
+test('redis: a node also waits for the replica if its predecessor died while waiting', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  await redis.untilReplicated();
+  redis.replica.signal('SIGSTOP');
+  const owner = () => redis.master.call('HGET', RECORD, 'owner');
+  const before = await owner();
+  const disk = new RedisDisk(redis.url, { node: 'a', allowUnsafe: false, timeoutMs: 600_000 });
+  const locking = assert.rejects(disk.lock());
+  while ((await owner()) === before) await pause(20);
+  disk.interrupt();
+  await locking;
+  await assert.rejects(redis.open({ timeoutMs: 2000 }), /a replica of Redis .* lags behind/);
+});
+
+test('redis: a replica that lags does not keep a node from starting after a crash', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  await vote(redis, 1);
+  redis.replica.signal('SIGSTOP');
+  assert.equal(await keepsVote(await redis.open()), true);
+});
+
+test('redis: a clean stop proves nothing if the node cannot wait for replicas', async (t) => {
+  const redis = await replicated(t, WITHOUT_WAIT);
+  await (await vote(redis, 0)).close();
+  await redis.detach();
+  await redis.failOver();
+  assert.equal(await keepsVote(await redis.open()), false);
 });
 
 test('redis: a write that is lost while the connection stays open fails the next one', async (t) => {

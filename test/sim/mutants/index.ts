@@ -4,6 +4,7 @@ import { ENGINE_MUTANTS } from './engine-mutants.js';
 import { LAST_COPY_MUTANTS } from './last-copy-mutants.js';
 import type { Mutant } from './mutant.js';
 import { RARE_MUTANTS } from './rare-mutants.js';
+import { REDIS_MUTANTS } from './redis-mutants.js';
 import { REQUEST_MUTANTS } from './request-mutants.js';
 import { SERVICE_MUTANTS } from './service-mutants.js';
 import { STATE_MUTANTS } from './state-mutants.js';
@@ -13,6 +14,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ENGINE_MUTANTS,
   ...SERVICE_MUTANTS,
   ...REQUEST_MUTANTS,
+  ...REDIS_MUTANTS,
   ...STATE_MUTANTS,
   ...RARE_MUTANTS,
   ...LAST_COPY_MUTANTS,

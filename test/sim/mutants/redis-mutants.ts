@@ -1,0 +1,58 @@
+// Mistakes in deciding whether a failover of Redis has lost writes. Their tests need redis-server.
+import { instead, type Mutant, never, type Planted, scripted } from './mutant.js';
+
+const ofFailover = (name: string, changes: Planted['changes'], test: string): Mutant =>
+  scripted(name, changes, 'test/store/redis-failover.test.ts', `redis: ${test}`);
+
+export const REDIS_MUTANTS: readonly Mutant[] = [
+  ofFailover(
+    'every promoted replica is trusted',
+    { 'promotions-need-a-clean-stop': never },
+    'a node loses its vote if the promoted replica lacks the end of the last run',
+  ),
+  ofFailover(
+    'no promoted replica is trusted',
+    { 'promotions-need-a-clean-stop': [' && !wasClosed', ''] },
+    'a store that was closed cleanly keeps its vote after a failover',
+  ),
+  ofFailover(
+    'the mark of a clean stop outlasts a takeover',
+    { 'marks-are-checked': instead('record.closed !== null') },
+    'a node loses its vote if the promoted replica only has the takeover of the last run',
+  ),
+  ofFailover(
+    'the mark of a clean stop is valid after a lost write',
+    { 'marks-have-the-count': instead('return String(owner);') },
+    'a clean stop does not hide a failover between the last write and itself',
+  ),
+  ofFailover(
+    'a store in doubt is marked as stopped cleanly',
+    { 'marks-need-trust': [' || this.#doubt !== null', ''] },
+    'a clean stop does not hide an earlier failover',
+  ),
+  ofFailover(
+    'a node that cannot wait for replicas marks its clean stop',
+    { 'marks-need-trust': ['!this.#mayMarkClosed || ', ''] },
+    'a clean stop proves nothing if the node cannot wait for replicas',
+  ),
+  ofFailover(
+    'a takeover accepts a server that it doubts',
+    { 'takeovers-record-trusted-servers': [' && this.#doubt === null', ''] },
+    'a process that finds its takeover undone and dies does not hide that from the next one',
+  ),
+  ofFailover(
+    'a store opens before its replicas have the takeover',
+    { 'takeovers-reach-replicas': instead('0') },
+    'a store does not open while a connected replica still shows its clean stop',
+  ),
+  ofFailover(
+    'only the first takeover after a clean stop waits for the replicas',
+    { 'takeovers-reach-replicas': ['record.closed === null', '!wasClosed'] },
+    'a node also waits for the replica if its predecessor died while waiting',
+  ),
+  ofFailover(
+    'a takeover that was undone looks like one by another process',
+    { 'undone-takeovers-are-losses': ['isUndone', 'false'] },
+    'a node notices that its takeover was undone while its connection stayed open',
+  ),
+];
