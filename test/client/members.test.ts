@@ -93,3 +93,23 @@ for (const [what, path, more] of [
     assert.deepEqual(other.asked, []);
   });
 }
+
+test('a client keeps the newer members if a node lists older ones', async (t) => {
+  const later = await standIn('later', 'gid-1');
+  const list = { gid: 'gid-1', version: 2 };
+  const named = await standIn('named', 'gid-1', () => (list.version === 2 ? [later.url] : [named.url]), list);
+  t.after(() => {
+    for (const node of [later, named]) node.close();
+  });
+  const paxmesh = new Paxmesh({ urls: named.url });
+  // The third request shows that the client has read the second answer.
+  for (const count of [1, 2, 3]) {
+    while (named.asked.filter((path) => path.endsWith('/members')).length < count) {
+      skipToMembers(t);
+      await paxmesh.kv.get('a');
+    }
+    list.version = 1;
+  }
+  named.close();
+  assert.equal(await paxmesh.kv.get('a'), 'later');
+});

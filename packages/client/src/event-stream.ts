@@ -78,6 +78,7 @@ export async function* frames<Frame>(
         reports?.clear();
         isReported = true;
         failures = 1;
+        if (frame.type === 'members') requests.nodes.membersChanged();
         yield frame as Frame;
       }
     } catch (error) {
@@ -99,13 +100,13 @@ export async function* frames<Frame>(
 /** Returns each frame with its text. Throws if a proxy has answered with something else, such as a page. */
 export async function* framesIn(
   chunks: AsyncIterable<Uint8Array>,
-): AsyncGenerator<{ readonly frame: object; readonly text: string }, void> {
+): AsyncGenerator<{ readonly frame: { readonly type: string }; readonly text: string }, void> {
   let isEmpty = true;
   for await (const text of eventsIn(chunks)) {
     const frame = parse(text, 200) as { readonly type?: unknown } | null;
     if (typeof frame?.type !== 'string') throw foreignAnswer(200);
     isEmpty = false;
-    yield { frame, text };
+    yield { frame: frame as { readonly type: string }, text };
   }
   if (isEmpty) throw foreignAnswer(200);
 }

@@ -3,8 +3,8 @@
 // the other members.
 import { isAboutNode, isForeign, isOutage, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
 import { type Answer, exchange, type Fetch, jsonIn, type Line, stream } from './exchange.js';
+import { MemberList } from './member-list.js';
 import { encodeName } from './options.js';
-import { clock } from './platform.js';
 import type { Members } from './types.js';
 
 export interface Request {
@@ -48,22 +48,18 @@ const NODE_SHARE = 0.9;
 const NODE_MS_MAX = 60_000;
 /** A stream that is silent for this long counts as lost. The server sends something every 5 seconds. */
 const SILENCE_MS = 15_000;
-/** When the client first asks for the members. Many clients only live for one call. */
-const MEMBERS_AFTER_MS = 5000;
-/** How often it asks again while it is in use. */
-const MEMBERS_EVERY_MS = 60_000;
-const MEMBERS_ANSWER_MS = 5000;
+/** Short, because an open request delays the end of the process. */
+const MEMBERS_ANSWER_MS = 2000;
 const LINES = { 'content-type': 'application/x-ndjson' };
 
 export class Nodes {
   readonly #options: NodesOptions;
   /** URL of the node that gets the next request. */
   #current: string;
-  /** URLs of members that are not in the options. */
-  #others: readonly string[] = [];
+  /** Null if the client must only use the nodes in its options. */
+  readonly #members: MemberList | null;
   /** Number of failed nodes since the last answer. */
   readonly #left = new Set<string>();
-  #askForMembersAt: number;
   /** URL of the master, as far as this client knows. */
   #master: string | null = null;
   /** Highest instance in any response so far. It belongs to `gid`. */
@@ -75,7 +71,9 @@ export class Nodes {
   constructor(options: NodesOptions) {
     this.#options = options;
     this.#current = options.urls[0] ?? '';
-    this.#askForMembersAt = options.findsMembers ? clock.now() + MEMBERS_AFTER_MS : Number.POSITIVE_INFINITY;
+    this.#members = options.findsMembers
+      ? new MemberList({ urls: options.urls, current: () => this.#current, read: (url) => this.#readMembers(url) })
+      : null;
   }
 
   /** Number of nodes in the options. */
@@ -110,6 +108,15 @@ export class Nodes {
     return this.#current;
   }
 
+  get #others(): readonly string[] {
+    return this.#members?.others ?? [];
+  }
+
+  /** Called when a feed says that the members have changed. */
+  membersChanged(): void {
+    this.#members?.markOutdated();
+  }
+
   /** Switches from this node to the next one, unless another request has done so. */
   leave(url: string): void {
     if (url !== this.#current) return;
@@ -123,6 +130,7 @@ export class Nodes {
       [next = url] = following;
     }
     this.#current = next;
+    this.#members?.markOutdated();
   }
 
   /** Sends a request once, to the current node. Once the response has started, it can take `wholeMs`. */
@@ -133,11 +141,13 @@ export class Nodes {
     const index = this.#current;
     const gid = this.#gid;
     const send = () => {
-      const url = this.#url(request, { gid: gid ?? undefined, ...query, timeoutMs: isUntimed ? undefined : nodeMs });
+      const whole = { gid: gid ?? undefined, ...query, timeoutMs: isUntimed ? undefined : nodeMs };
+      const url = this.#url(index, request, whole);
       const headers = this.#headers(lines === undefined ? request.headers : LINES);
       const body = lines?.map(textOf).join('') ?? request.body;
       return exchange(fetch, { url, method, headers, body, timeoutMs, wholeMs, signal });
     };
+    const endWait = waitMs > 0 ? this.#members?.keepCurrent(signal) : undefined;
     try {
       let answer: Answer | null = null;
       if (lines !== undefined && fetch.lines !== undefined) {
@@ -146,13 +156,15 @@ export class Nodes {
         answer = await fetch.lines({ group, path, lines, gid: gid ?? undefined, timeoutMs: nodeMs, read, minInstance });
       }
       answer ??= await send();
-      this.#answered(answer.headers);
+      this.#answered(index, answer.headers);
       this.#follow(answer.headers.get('paxmesh-master'));
       return answer;
     } catch (error) {
       this.#failed(index, gid, error);
       if (isOutage(error) || isAboutNode(error)) this.leave(index);
       throw error;
+    } finally {
+      endWait?.();
     }
   }
 
@@ -176,11 +188,11 @@ export class Nodes {
     }
   }
 
-  #answered(headers: Answer['headers']): void {
+  #answered(url: string, headers: Answer['headers']): void {
     this.#left.clear();
-    this.#findMembers();
     const gid = headers.get('paxmesh-gid');
     this.#gid ??= gid;
+    this.#members?.responded(url);
     if (gid === this.#gid) this.#instance = Math.max(this.#instance, Number(headers.get('paxmesh-instance') ?? -1));
   }
 
@@ -188,29 +200,15 @@ export class Nodes {
   #failed(url: string, gid: string | null, error: unknown): void {
     this.#checkCluster(url, error);
     this.#begin(newHistory(error), gid);
-    this.#hasRefused ||= isPaxmeshError(error) && error.status !== null && !isForeign(error);
+    if (!isPaxmeshError(error) || error.status === null || isForeign(error)) return;
+    this.#hasRefused = true;
+    this.#members?.responded(url);
   }
 
-  #findMembers(): void {
-    const now = clock.now();
-    if (now < this.#askForMembersAt) return;
-    this.#askForMembersAt = now + MEMBERS_EVERY_MS;
-    const url = this.#current;
-    const request = {
-      url: this.#url({ path: '/members' }),
-      method: 'GET',
-      headers: this.#headers(),
-      timeoutMs: MEMBERS_ANSWER_MS,
-    };
-    exchange(this.#options.fetch, request).then(
-      (answer) => {
-        const { members, pool } = jsonIn<Members>(answer);
-        const urls = pool === true ? [] : members.map((member) => member.url);
-        this.#others = urls.filter((each) => mayFollow(url, each) && !this.#options.urls.includes(each));
-      },
-      // Keeps the known members. The client asks again in a minute.
-      () => undefined,
-    );
+  async #readMembers(node: string): Promise<Members> {
+    const url = this.#url(node, { path: '/members' });
+    const request = { url, method: 'GET', headers: this.#headers(), timeoutMs: MEMBERS_ANSWER_MS };
+    return jsonIn(await exchange(this.#options.fetch, request));
   }
 
   /**
@@ -218,9 +216,9 @@ export class Nodes {
    * of a former member, and has different data.
    */
   #checkCluster(url: string, error: unknown): void {
-    if (newHistory(error) === null || !this.#others.includes(url)) return;
+    if (newHistory(error) === null || this.#options.urls.includes(url)) return;
     this.leave(url);
-    this.#others = this.#others.filter((each) => each !== url);
+    this.#members?.remove(url);
     throw new PaxmeshError('unreachable', `${url} belongs to another cluster now`);
   }
 
@@ -260,15 +258,15 @@ export class Nodes {
     const { method, headers, signal, waitMs = 0 } = request;
     const index = this.#current;
     const gid = this.#gid;
-    const url = this.#url(request);
+    const url = this.#url(index, request);
     const accepting = this.#headers({ ...headers, accept: 'text/event-stream' });
-    const opened = (answered: Answer['headers']): void => this.#answered(answered);
+    const opened = (answered: Answer['headers']): void => this.#answered(index, answered);
     const sent = { url, method, headers: accepting, timeoutMs: SILENCE_MS + waitMs, signal, opened };
+    const endWait = this.#members?.keepCurrent(signal);
     let isCut = true;
     try {
       for await (const chunk of stream(this.#options.fetch, sent)) {
         isCut = false;
-        this.#findMembers();
         yield chunk;
         isCut = true;
       }
@@ -277,13 +275,18 @@ export class Nodes {
       isCut &&= newHistory(error) === null;
       throw error;
     } finally {
+      endWait?.();
       // If the reader has left the loop, the node has not failed.
       if (isCut) this.leave(index);
     }
   }
 
-  #url({ path, query: given = {}, isWhole }: Pick<Request, 'path' | 'query' | 'isWhole'>, query = given): string {
-    if (isWhole) return `${this.#current}${path}`;
+  #url(
+    node: string,
+    { path, query: given = {}, isWhole }: Pick<Request, 'path' | 'query' | 'isWhole'>,
+    query = given,
+  ): string {
+    if (isWhole) return `${node}${path}`;
     const { group } = this.#options;
     // fetch would resolve these as relative paths and request something else.
     if (/^\.{0,2}$/.test(group)) throw new PaxmeshError('invalid-request', `there is no group "${group}"`);
@@ -292,7 +295,7 @@ export class Nodes {
     for (const [name, value] of Object.entries(Object.assign({}, query, own))) {
       if (value !== undefined) text += `${text === '' ? '?' : '&'}${name}=${encodeName(value)}`;
     }
-    return `${this.#current}/v1/groups/${encodeName(group)}${path}${text}`;
+    return `${node}/v1/groups/${encodeName(group)}${path}${text}`;
   }
 
   /** Makes local reads wait until the node has everything that this client has written or seen. */
@@ -313,13 +316,4 @@ function textOf(line: Line): string {
   if (!('json' in line)) return `${JSON.stringify(line)}\n`;
   const others = JSON.stringify({ ...line, json: undefined }).slice(1, -1);
   return `{${others}${others === '' ? '' : ','}"value":${line.json}}\n`;
-}
-
-/**
- * Returns whether the client may send its token to `member`, whose address came from a node at `url`. The connection
- * must be at least as secure as that to `url`. A URL with a path belongs to a proxy or an app, where members cannot be
- * reached directly.
- */
-function mayFollow(url: string, member: string): boolean {
-  return new URL(url).pathname === '/' && (member.startsWith('https:') || url.startsWith('http:'));
 }
