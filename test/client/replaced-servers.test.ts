@@ -25,13 +25,13 @@ const FOLLOWERS: Readonly<Record<string, (paxmesh: Paxmesh) => Promise<unknown>>
 };
 
 /** Starts each follower in its own client, which only knows node c. Returns a function that checks that all of them get the news. */
-async function follow(cluster: Cluster, names: readonly string[]): Promise<(at: NodeProcess) => Promise<void>> {
+async function follow(cluster: Cluster): Promise<(at: NodeProcess) => Promise<void>> {
   const holder = new Paxmesh({ urls: cluster.urls });
   const lock = await holder.lock('news');
-  const waiting = new Set(names);
-  const clients = names.map((name) => {
+  const waiting = new Set(Object.keys(FOLLOWERS));
+  const clients = Object.entries(FOLLOWERS).map(([name, follower]) => {
     const paxmesh = new Paxmesh({ urls: cluster.node('c').url });
-    void FOLLOWERS[name]?.(paxmesh).then(() => waiting.delete(name));
+    void follower(paxmesh).then(() => waiting.delete(name));
     return paxmesh;
   });
   await pause(7000);
@@ -61,22 +61,23 @@ async function replaceAll(cluster: Cluster, after: (old: NodeProcess) => Promise
   return cluster.node('f');
 }
 
-for (const [end, how] of [
-  ['stop', 'stopped'],
-  ['kill', 'killed'],
-] as const) {
-  test(`followers continue after all servers were replaced and ${how}, their own one last`, async () => {
-    const cluster = keep(await Cluster.start());
-    const check = await follow(cluster, Object.keys(FOLLOWERS));
-    const last = await replaceAll(cluster, async (old) => {
-      await old[end]();
-      await pause(3000);
-    });
-    await check(last);
+async function followThroughReplacement(end: 'stop' | 'kill'): Promise<void> {
+  const cluster = keep(await Cluster.start());
+  const check = await follow(cluster);
+  const last = await replaceAll(cluster, async (old) => {
+    await old[end]();
+    await pause(3000);
   });
+  await check(last);
 }
 
-/** Returns the nodes of a client that has `count` open feeds, and counts its requests for the members. */
+test('followers continue after all servers were replaced and stopped, their own one last', () =>
+  followThroughReplacement('stop'));
+
+test('followers continue after all servers were replaced and killed, their own one last', () =>
+  followThroughReplacement('kill'));
+
+/** Opens `count` feeds in one client. `asked` lists the nodes that it asks for the members. */
 async function counted(cluster: Cluster, count: number, findsMembers = true) {
   const send = httpFetch() ?? assert.fail();
   const asked: string[] = [];

@@ -117,38 +117,39 @@ test('redis: a store that was not closed only keeps its vote in a service with a
   }
 });
 
-/** Each of these runs after a clean stop, and detaches the replica before the last vote. */
-const lostEnds: Readonly<Record<string, (redis: Redis) => Promise<void>>> = {
-  'lacks the end of the last run': async (redis) => {
+/** `run` follows a clean stop, and detaches the replica before its last vote. */
+async function losesVoteAfter(t: TestContext, run: (redis: Redis) => Promise<void>): Promise<void> {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  await run(redis);
+  await redis.failOver();
+  assert.equal(await keepsVote(await redis.open()), false);
+}
+
+test('redis: a node loses its vote if the promoted replica lacks the end of the last run', (t) =>
+  losesVoteAfter(t, async (redis) => {
     const store = await vote(redis, 1);
     await redis.detach();
     await store.commit(one('main', record(2, 'x')));
     await store.close();
-  },
-  'only has the takeover of the last run': async (redis) => {
+  }));
+
+test('redis: a node loses its vote if the promoted replica only has the takeover of the last run', (t) =>
+  losesVoteAfter(t, async (redis) => {
     await redis.lock();
     await redis.detach();
     await (await vote(redis, 1)).close();
-  },
-  'has the stop of a process that was replaced, but not that of its successor': async (redis) => {
+  }));
+
+test('redis: a node loses its vote if the promoted replica has the stop of a process that was replaced, but not that of its successor', (t) =>
+  losesVoteAfter(t, async (redis) => {
     const older = await redis.lock();
     const newer = await redis.open();
     await older.unlock();
     await redis.detach();
     await newer.commit(one('main', record(1, 'x')));
     await newer.close();
-  },
-};
-
-for (const [what, run] of Object.entries(lostEnds)) {
-  test(`redis: a node loses its vote if the promoted replica ${what}`, async (t) => {
-    const redis = await replicated(t);
-    await (await vote(redis, 0)).close();
-    await run(redis);
-    await redis.failOver();
-    assert.equal(await keepsVote(await redis.open()), false);
-  });
-}
+  }));
 
 test('redis: a clean stop does not hide an earlier failover', async (t) => {
   const redis = await replicated(t);
