@@ -200,8 +200,9 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
   const main = groups.find(({ recovery }) => recovery.group === MAIN);
   const listed = main === undefined ? [] : await listedGroups(main.source.store, main.recovery);
   const kept = new Set(groups.map(({ recovery }) => recovery.group));
+  const recovered = groups.map(({ recovery }) => ({ id: recovery.group, at: recovery.after.version }));
   const placements = founderHas(
-    listed.filter(({ id }) => kept.has(id)),
+    recovered.filter(({ id }) => id !== MAIN),
     self,
     main?.recovery.writes ?? [],
   );

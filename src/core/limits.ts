@@ -1,7 +1,11 @@
 // Times are in milliseconds.
 
-/** A peer that claims instances or rounds this far beyond what a node has is ignored. */
-export const INSTANCE_JUMP_MAX = 2 ** 32;
+/**
+ * Higher than any instance. A peer can be ahead by almost this much, because a restore skips ids, and an empty
+ * store begins at 0. Cursors and the command line allow 15 digits.
+ */
+export const INSTANCE_MAX = 2 ** 48;
+/** A peer that claims rounds this far beyond what a node has is ignored. */
 export const ROUND_JUMP_MAX = 2 ** 32;
 
 /** Size limit of one `teach` message. A larger value is sent in a message of its own. */

@@ -34,6 +34,15 @@ export interface Membership {
   readonly voters?: number;
   /** The latest standbys that were removed only because they were away for long. If they still run, they ask to join again. */
   readonly forgotten?: readonly NodeId[];
+  /**
+   * The instance at which the latest recovery or restore gave the group its gid. Absent if there was none.
+   *
+   * The log before it still names the former gid and the former members. A node that learned only that part would belong to the
+   * former cluster: its peers would refuse it from then on, and the old members might accept it. So a peer that is behind this
+   * instance gets a later checkpoint, and copies the older values afterwards. If the group has no checkpoints, the peer is told the
+   * new gid first. Every member must follow that rule for as long as the group exists, which is why this is replicated.
+   */
+  readonly recoveredAt?: InstanceId;
 }
 
 export function memberOf(membership: Membership, node: NodeId): Member | undefined {

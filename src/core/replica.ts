@@ -8,7 +8,7 @@ import type { ChecksumMismatch, Effects, Entry } from './effects.js';
 import type { InstanceId, Millis, NodeId, StoreId } from './ids.js';
 import { invariant } from './invariant.js';
 import { LagTracker } from './lag-tracker.js';
-import { IDLE_ASK_MS, INSTANCE_JUMP_MAX, ROUND_JUMP_MAX } from './limits.js';
+import { IDLE_ASK_MS, INSTANCE_MAX, ROUND_JUMP_MAX } from './limits.js';
 import { type Membership, mayVote, memberOf, quorumOf, votersOf } from './membership.js';
 import type { Accept, Accepted, Chosen, Message, Prepare, Promised, Rejected, Teach } from './message.js';
 import { OpenVoteTimer } from './open-vote-timer.js';
@@ -468,10 +468,10 @@ export class Replica implements ProposerContext {
     return false;
   }
 
-  /** No correct peer is that far ahead. Believing it would block this node forever. */
+  /** No correct peer sends such numbers. Promising such a round would block this node forever. */
   #isImplausible(message: Message): boolean {
     const instance = message.type === 'ask' || message.type === 'teach' ? message.open : message.instance;
-    if (instance > this.#open + INSTANCE_JUMP_MAX) return true;
+    if (instance > INSTANCE_MAX) return true;
     const limit = this.promised.round + ROUND_JUMP_MAX;
     if (message.type === 'rejected') return message.promised.round > limit;
     return 'ballot' in message && compareBallots(message.ballot, { round: limit, node: '' }) > 0;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Effects } from '../../src/core/effects.js';
-import { INSTANCE_JUMP_MAX, LAG_BELIEF_MS, ROUND_JUMP_MAX } from '../../src/core/limits.js';
+import { INSTANCE_MAX, LAG_BELIEF_MS, ROUND_JUMP_MAX } from '../../src/core/limits.js';
 import type { Message } from '../../src/core/message.js';
 import { messageTo, ReplicaHarness } from './replica-harness.js';
 import { ballot, checksum, value } from './samples.js';
@@ -84,7 +84,15 @@ const messages = (instance: number, round: number): readonly Message[] => [
   { type: 'rejected', instance, ballot: ballot(round, 'b'), promised: ballot(round, 'b') },
 ];
 
-for (const message of messages(INSTANCE_JUMP_MAX + 1, 1)) {
+test('an empty node asks a peer that is as far ahead as after a restore', () => {
+  for (const message of messages(INSTANCE_MAX / 2, 1)) {
+    const node = new ReplicaHarness();
+    assert.deepEqual(node.deliver('b', message).after, [{ to: 'b', message: { type: 'ask', open: 0 } }], message.type);
+    assert.equal(node.replica.isCaughtUp, false);
+  }
+});
+
+for (const message of messages(INSTANCE_MAX + 1, 1)) {
   test(`${message.type} with an implausible instance changes nothing`, () => {
     const node = new ReplicaHarness();
     const out = node.deliver('b', message);

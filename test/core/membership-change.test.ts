@@ -203,7 +203,7 @@ test('a recovered cluster has one member and another gid, and refuses the change
     const member: Member = { id: 'b', url: 'http://b', role: 'voter', store: 'B' };
     const change = { op: 'recover', gid: 'g', expects: VERSION, newGid: 'h', member } as const;
     const after = changedMembership(before, change, NEXT);
-    assert.deepEqual(after, { gid: 'h', version: NEXT, members: [member] });
+    assert.deepEqual(after, { gid: 'h', version: NEXT, members: [member], recoveredAt: NEXT });
     const refusals: [MembershipChange, string][] = [
       [{ ...change, expects: VERSION - 1 }, 'precondition-failed'],
       [{ ...change, gid: 'other' }, 'precondition-failed'],

@@ -189,7 +189,6 @@ export class GroupReconciler {
       this.#elsewhere.add(group.id);
       return;
     }
-    await stored.prepare(group);
     this.#elsewhere.delete(group.id);
     await this.#open(group);
   }

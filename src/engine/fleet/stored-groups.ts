@@ -1,13 +1,12 @@
 // What the store of this node has of groups that don't run on it: copies that have moved away, and groups that were removed.
 import type { GroupId, InstanceId, NodeId } from '../../core/ids.js';
+import { INSTANCE_MAX } from '../../core/limits.js';
 import type { Membership } from '../../core/membership.js';
-import { type AddedGroup, MAIN } from '../../state/system/groups.js';
+import { MAIN } from '../../state/system/groups.js';
 import { CHECKPOINT_VARIABLE, NO_CHECKPOINT } from '../group/log/checkpoint.js';
 import { DELETED, type LogStore, replacedIn } from '../log-store.js';
 import type { EventLoop } from '../loop/event-loop.js';
 
-/** Higher than any instance, so trimming to it empties the log. */
-const BEYOND_ALL = 2 ** 48;
 /** Marks a group that has left this node without being deleted, so that it isn't read at each start. */
 const KEPT = 'kept';
 /** The value of a variable that only marks a group. */
@@ -41,13 +40,6 @@ export class StoredGroups {
     return !variables.has(KEPT) || members === undefined || members.some((member) => member.id === self);
   }
 
-  /** Must be called before a group is opened, because the founders of a recovered one would vote on its first instance again. */
-  async prepare({ id, recoveredAt }: AddedGroup): Promise<void> {
-    if (recoveredAt === undefined || (await this.#store.variables(id)).size > 0) return;
-    await this.#store.load(id);
-    await this.#requireCheckpoint(id, recoveredAt + 1);
-  }
-
   /** Keeps the log of a group that has moved, because no checkpoint could replace it if the group returns. */
   async keepCopy(id: GroupId): Promise<void> {
     await this.#endOfLog(id);
@@ -69,7 +61,7 @@ export class StoredGroups {
   async deleteGroup(id: GroupId): Promise<void> {
     const variables = await this.#store.variables(id);
     if (variables.size === 0 || variables.has(DELETED)) return;
-    await this.#freeSpace(id, BEYOND_ALL);
+    await this.#freeSpace(id, INSTANCE_MAX);
     await this.#loop.writeDurably(id, { type: 'variable', name: DELETED, json: MARK });
   }
 
@@ -77,7 +69,7 @@ export class StoredGroups {
   async #endOfLog(id: GroupId): Promise<InstanceId> {
     // This write changes nothing, but is flushed after all earlier ones.
     await this.#loop.writeDurably(id, { type: 'begin', instance: 0 });
-    const { last, firstKept } = await this.#store.load(id, BEYOND_ALL);
+    const { last, firstKept } = await this.#store.load(id, INSTANCE_MAX);
     return last === null ? firstKept : last.instance + 1;
   }
 

@@ -21,6 +21,7 @@ import {
   readBlocks,
 } from '../group/log/checkpoint.js';
 import { checksumOf } from '../group/log/checksum.js';
+import { ANNOUNCED_VARIABLE, announcedIn, NO_RECOVERY } from '../group/peers/announced-recovery.js';
 import { startingPoint } from '../group/starting-point.js';
 import { recordsOf } from '../group/startup.js';
 import {
@@ -79,7 +80,7 @@ export interface GroupRecovery {
 }
 
 /**
- * Returns null when the group was never created, was removed or has left this store, and when this node is its only member and can
+ * Returns null when the group was never created, was removed, or has left this store or not reached it, and when this node is its only member and can
  * vote. Throws NotRecoverable, StoreUnusable.
  */
 export async function planRecovery(
@@ -102,7 +103,7 @@ export async function planRecovery(
   const closing: RecordWrite[] = vote === null ? [] : [{ ...vote, type: 'record', chosen: true }];
   const end = closing.reduce(afterRecord, found.end);
   const before = end.membership;
-  if (before.gid === null) return null;
+  if (before.gid === null || (group !== MAIN && end.next <= announcedIn(variables).instance)) return null;
   const member = from === undefined ? memberOf(before, self) : before.members.find(({ store }) => store === from);
   // A node that was about to get the group, or has lost it, has no vote to add.
   if (member === undefined && (from !== undefined || group !== MAIN)) return null;
@@ -120,6 +121,8 @@ export async function planRecovery(
     ...beginning(stored, found.end.next),
     ...closing,
     ...resetNewerVariables(stored, end.next),
+    // The store may have been replaying the log up to an earlier recovery.
+    ...(variables.has(ANNOUNCED_VARIABLE) ? [variable(ANNOUNCED_VARIABLE, { version: -1, ...NO_RECOVERY })] : []),
     ...cluster.writes,
   ];
   const difference = differenceIn(stored.variables, before.gid);

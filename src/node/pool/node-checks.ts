@@ -8,8 +8,7 @@ import { MOVE_DATA, WrongSettings } from './pool-record.js';
 
 /** Records the cluster of the node if the pool has none yet. Throws StoreUnusable if it has another one. */
 export async function checkCluster({ record, nodes }: Pool, claimed: PoolNode, { main }: PaxosNode): Promise<void> {
-  // A replay can halt before the record with which a recovery has changed the id.
-  const gid = main.tracker.stored?.gid ?? main.gid;
+  const { gid } = main;
   const other = main.tracker.current.members.find((member) => !nodes.some(({ id }) => id === member.id));
   if (record.gid === null && other !== undefined)
     throw new WrongSettings(

@@ -4,6 +4,7 @@ import { ENGINE_MUTANTS } from './engine-mutants.js';
 import { LAST_COPY_MUTANTS } from './last-copy-mutants.js';
 import type { Mutant } from './mutant.js';
 import { RARE_MUTANTS } from './rare-mutants.js';
+import { RECOVERY_MUTANTS } from './recovery-mutants.js';
 import { REDIS_MUTANTS } from './redis-mutants.js';
 import { REQUEST_MUTANTS } from './request-mutants.js';
 import { SERVICE_MUTANTS } from './service-mutants.js';
@@ -18,4 +19,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...STATE_MUTANTS,
   ...RARE_MUTANTS,
   ...LAST_COPY_MUTANTS,
+  ...RECOVERY_MUTANTS,
 ];

@@ -39,8 +39,8 @@ export class ProgressReports {
    * yet, or replays its log, might only know a former one.
    */
   get #gid(): string | null {
-    const { loop, replicated } = this.#group;
-    return replicated.applied < 0 ? null : (loop.replica?.membership.gid ?? null);
+    const { loop, replicated, tracker } = this.#group;
+    return replicated.applied < 0 || loop.replica === null || tracker.awaitsRecovery ? null : tracker.newest.gid;
   }
 
   report(now: Millis): void {

@@ -7,13 +7,14 @@ import { GROUPS, SETTINGS } from '../../../state/format/batch.js';
 import type { Command } from '../../../state/format/command.js';
 import { REPLAY_BYTES_MAX, REPLAY_INSTANCES_MAX } from '../../limits.js';
 import type { InstanceRange } from '../../log-store.js';
-import type { CheckpointLabel } from '../../messages.js';
+import type { CheckpointLabel, Recovery } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
+import { ANNOUNCED_VARIABLE } from '../peers/announced-recovery.js';
 import type { KeptLog } from './kept-log.js';
 import type { Pings } from './pings.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'admission' | 'clock' | 'logCache' | 'loop' | 'replicated' | 'trace'> & {
+type Uses = Pick<GroupComponents, 'admission' | 'clock' | 'logCache' | 'loop' | 'replicated' | 'trace' | 'tracker'> & {
   readonly pings: Pings;
 };
 
@@ -39,16 +40,13 @@ export class CatchUpSender {
   readonly #underWay = new Map<NodeId, InstanceRange>();
   /** Peers that get the log however long it is, because they couldn't use a checkpoint. */
   readonly #replaying = new Set<NodeId>();
+  /** Peers that have confirmed the announcement of the recovery. */
+  readonly #informed = new Set<NodeId>();
   /** The last instance with a command for the settings or the groups, or in which a stream released a part of the log. */
   #changedAt: InstanceId = -1;
   #heldFrom: InstanceId = Number.POSITIVE_INFINITY;
   /** The end of the log when each peer connected. */
   readonly #connectedAt = new Map<NodeId, InstanceId>();
-  /**
-   * Entries below this belong to the cluster that this one was recovered from. A peer that replayed them would adopt
-   * that cluster's id, so it gets a checkpoint instead.
-   */
-  firstInstance: InstanceId = 0;
 
   constructor(group: Uses, checkpoints: CheckpointSource, keptLog: KeptLog) {
     this.#group = group;
@@ -58,6 +56,20 @@ export class CatchUpSender {
 
   checkpointFailed(peer: NodeId): void {
     this.#replaying.add(peer);
+  }
+
+  /** Called when a peer has announced a recovery, before it teaches this node the log that leads there. */
+  announced(peer: NodeId, { gid, instance }: Recovery): void {
+    const { loop, tracker } = this.#group;
+    if ((tracker.gid ?? gid) !== gid) return;
+    tracker.announced = { gid, instance };
+    loop.writeVariable(ANNOUNCED_VARIABLE, { version: -1, gid, instance });
+    loop.send(peer, { type: 'recovery-known' });
+    loop.input({ type: 'connected', peer });
+  }
+
+  confirmed(peer: NodeId): void {
+    this.#informed.add(peer);
   }
 
   applied(instance: InstanceId, commands: readonly Command[]): void {
@@ -74,6 +86,7 @@ export class CatchUpSender {
   disconnected(peer: NodeId): void {
     this.#connectedAt.delete(peer);
     this.#replaying.delete(peer);
+    this.#informed.delete(peer);
   }
 
   serve(to: NodeId, from: InstanceId): void {
@@ -105,13 +118,16 @@ export class CatchUpSender {
       while (next !== null) {
         const shortcut = this.#replaying.has(to) ? null : this.#shortcutFrom(next);
         if (shortcut !== null) {
-          this.#checkpoints.offer(to, Math.max(shortcut.instance + 1, this.firstInstance));
+          this.#checkpoints.offer(to, shortcut.instance + 1);
           return;
         }
-        // A checkpoint would replace the log of the peer, which may have values that this node is still copying.
+        // This also fetches entries that this node is still copying, because the peer's log stays in one piece that way.
         const read = await this.#keptLog.read(next, TEACH_ENTRIES_MAX, TEACH_BYTES_MAX);
-        if (next < Math.max(this.#keptLog.firstKept, this.firstInstance)) {
-          this.#checkpoints.offer(to, this.firstInstance);
+        const { gid, recoveredAt } = this.#group.tracker;
+        if (next < this.#keptLog.firstKept || (next <= recoveredAt && !this.#informed.has(to))) {
+          const mustReplay = this.#group.replicated.machineWithoutSnapshot !== null && next >= this.#keptLog.firstKept;
+          if (!mustReplay) this.#checkpoints.offer(to, recoveredAt + 1);
+          else if (gid !== null) this.#group.loop.send(to, { type: 'recovery', gid, instance: recoveredAt });
           return;
         }
         const entries = read.map(({ instance, ballot, value, checksum }) => ({ instance, ballot, value, checksum }));
@@ -125,7 +141,7 @@ export class CatchUpSender {
     } catch (error) {
       // The peer must not skip an instance that can't be read, so it needs a checkpoint that includes it.
       this.#group.trace({ name: 'teach-failed', level: 'warn', fields: { reason: String(error) } });
-      this.#checkpoints.offer(to, Math.max(this.firstInstance, (next ?? from) + 1));
+      this.#checkpoints.offer(to, (next ?? from) + 1);
     } finally {
       this.#busy.delete(to);
     }

@@ -13,6 +13,7 @@ import {
 import type { Message } from '../../../core/message.js';
 import type { PeerHello, Transport } from '../../ports.js';
 import type { MembersView } from '../../views.js';
+import { type AnnouncedRecovery, NO_RECOVERY } from './announced-recovery.js';
 
 const MEMBERS_UNKNOWN = 'this node is catching up and does not know the members yet';
 
@@ -58,6 +59,8 @@ export class PeerTracker {
   storedProtocol = 1;
   /** The last instance in the store when this node left the group and deleted it, or -1 if the store has the group. */
   deletedThrough: InstanceId = -1;
+  /** The latest recovery that this node has heard of from `main` or from a peer. Its log might not have reached it. */
+  announced: AnnouncedRecovery = NO_RECOVERY;
 
   /** `configured`: the members from the settings, used until the group has a membership of its own. */
   constructor(self: NodeId, group: GroupId, storeId: StoreId, configured: Membership, transport: Transport) {
@@ -80,9 +83,24 @@ export class PeerTracker {
     return this.stored !== null && this.stored.version > ofLog.version ? this.stored : ofLog;
   }
 
-  /** The group's id, or null before the group is created. After a restart, it's known before instance 0 is replayed. */
+  /**
+   * The group's id, or null before the group is created, and while this node only knows a former one. The store's record counts
+   * while the state is behind it, because a replay takes time, and stops before a recovery if a machine halts or the log is damaged.
+   */
   get gid(): string | null {
-    return this.#current.gid ?? this.stored?.gid ?? null;
+    const { stored } = this;
+    const { gid, version } = stored !== null && stored.version > this.#current.version ? stored : this.#current;
+    return version < this.announced.instance ? this.announced.gid : gid;
+  }
+
+  /** See Membership. It's -1 if the group was never recovered or restored. */
+  get recoveredAt(): InstanceId {
+    return Math.max(this.newest.recoveredAt ?? -1, this.announced.instance);
+  }
+
+  /** Whether the log of this node ends before a recovery, so that its gid and its members are former ones. */
+  get awaitsRecovery(): boolean {
+    return this.newest.version < this.announced.instance;
   }
 
   get isMember(): boolean {
@@ -302,6 +320,7 @@ export class PeerTracker {
 
   /** Why this node's votes do not count until it is readmitted, or null. */
   get needsReadmission(): string | null {
+    if (this.awaitsRecovery) return null;
     const readmit = `run paxmesh members readmit ${this.self}`;
     if (this.#hasOtherStore(this.self, this.newest)) {
       return `the membership lists another store for this node, so votes might be missing; correct PAXMESH_STORE if it is wrong; if not, the others readmit this node after half a minute, or ${readmit}`;
