@@ -14,6 +14,7 @@ import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
 import { TEACH_ENTRIES_MAX } from '../../../core/limits.js';
+import type { LogMark } from '../../../state/metadata/log-marks.js';
 import type { ReplicatedState } from '../../../state/replicated-state.js';
 import { InstanceLost, PaxmeshError } from '../../errors.js';
 import { clipRanges, type InstanceRange } from '../../log-store.js';
@@ -43,6 +44,8 @@ export function forgottenIn(variables: ReadonlyMap<string, string>): InstanceId 
   return JSON.parse(variables.get(FORGOTTEN_VARIABLE) ?? '{}').before ?? 0;
 }
 
+type ReadBounds = Pick<LogBounds, 'firstKept' | 'firstRetained' | 'firstValue'>;
+
 /** Instances that neither this node nor any member that answered can read. */
 interface Missing extends InstanceRange {
   /** Whether all members have answered, and they are known to be the current ones. */
@@ -63,6 +66,7 @@ export class KeptLog {
   /** The instances that all members lacked when they were last asked. */
   #lost: readonly InstanceRange[] = [];
   #answers = 0;
+  #cached: { end: LogMark; logStart: InstanceId; forgottenBefore: InstanceId; bounds: ReadBounds } | null = null;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -74,9 +78,18 @@ export class KeptLog {
     return logBounds(this.#index, this.#group.logCache.logStart, demands);
   }
 
-  /** The bounds that don't depend on checkpoints, holds or space. */
-  get bounds(): Pick<LogBounds, 'firstKept' | 'firstRetained' | 'firstValue'> {
-    return this.boundsFor(DELETE_NOTHING);
+  /** The bounds that don't depend on checkpoints, holds or space. They're cached, because each follower needs them for each commit. */
+  get bounds(): ReadBounds {
+    const { logCache, replicated } = this.#group;
+    const { logStart } = logCache;
+    const { forgottenBefore } = this.#index;
+    // Each change of the state replaces this mark.
+    const { end } = replicated.metadata.marks;
+    const cached = this.#cached;
+    if (cached?.end === end && cached.logStart === logStart && cached.forgottenBefore === forgottenBefore)
+      return cached.bounds;
+    this.#cached = { end, logStart, forgottenBefore, bounds: this.boundsFor(DELETE_NOTHING) };
+    return this.#cached.bounds;
   }
 
   /** See LogBounds. */
