@@ -14,7 +14,10 @@ import type { KeptLog } from './kept-log.js';
 import type { Pings } from './pings.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'admission' | 'clock' | 'logCache' | 'loop' | 'replicated' | 'trace' | 'tracker'> & {
+type Uses = Pick<
+  GroupComponents,
+  'admission' | 'clock' | 'logCache' | 'loop' | 'replicated' | 'settings' | 'trace' | 'tracker'
+> & {
   readonly pings: Pings;
 };
 
@@ -150,10 +153,11 @@ export class CatchUpSender {
   /** Returns a checkpoint that lets a peer vote much sooner than the log from this instance on, or null. */
   #shortcutFrom(from: InstanceId): CheckpointLabel | null {
     const { logCache, replicated } = this.#group;
+    const { replayBytesMax = REPLAY_BYTES_MAX } = this.#group.settings;
     const { marks } = replicated.metadata;
     const bytes = marks.bytesFrom(from);
     // A new server has no readers that would miss the skipped changes.
-    const bytesMax = from === 0 ? REPLAY_BYTES_MAX / 2 : REPLAY_BYTES_MAX;
+    const bytesMax = from === 0 ? replayBytesMax / 2 : replayBytesMax;
     if (logCache.lastChosen + 1 - from <= REPLAY_INSTANCES_MAX && bytes <= bytesMax) return null;
     const [checkpoint] = this.#checkpoints.sendable;
     if (checkpoint === undefined || checkpoint.instance < from) return null;
