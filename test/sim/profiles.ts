@@ -317,6 +317,22 @@ const DRAWS = {
   }),
   'only-commands': withOnly('commands'),
   'only-streams': withOnly('streams'),
+  // Nodes take turns to be away, so few disks have a value, and a fault follows when one of them has installed a checkpoint.
+  'interrupted-copies': (swarm, random) => ({
+    ...shortLog(quiet(swarm), random),
+    nodes: 3,
+    values: random.below(2) === 0 ? 'commands' : 'streams',
+    clients: 6,
+    localShare: 1,
+    heals: random.next() < 0.3,
+    durationMs: random.between(3000, 5000),
+    keepInstances: 6 + random.below(10),
+    checkpointEveryMs: random.between(10, 60),
+    isolateEveryMs: 0,
+    crashEveryMs: 0,
+    turnMs: random.between(500, 1200),
+    interruptsCopy: random.between(0.5, 1),
+  }),
   'throwing-machine': (swarm, random) => ({
     ...swarm,
     ...stateClients(random),
