@@ -25,7 +25,7 @@ export interface Settings {
 const OVERHEAD_MINUTES = 0.5;
 const SEARCH_MINUTES_MIN = 0.25;
 const SIM_SEEDS_PER_MINUTE = 220;
-const WORLD_SEEDS_PER_MINUTE = 12;
+const WORLD_SEEDS_PER_MINUTE = 6;
 /** Consecutive seeds of the world take turns with the workloads, and each soak must reach all of them. */
 const SEEDS_MIN = 30;
 /** The time in which a long life has each kind of incident once. */

@@ -104,7 +104,9 @@ export class Cluster {
   ): Promise<NodeProcess> {
     const seeds = this.urls.join(',');
     const own = { PAXMESH_SEEDS: seeds, PAXMESH_STORE: `embedded:${join(this.directory, id)}` };
-    const node = new NodeProcess(id, await freePort(), this.directory, { ...PATIENT, ...own, ...env }, flags);
+    // The world has its own ports, so that a run doesn't depend on the runs before it.
+    const port = host === null ? await freePort() : Number(new URL((await host.network.allocate(id)).url).port);
+    const node = new NodeProcess(id, port, this.directory, { ...PATIENT, ...own, ...env }, flags);
     this.nodes.push(node);
     node.start();
     return node;

@@ -93,7 +93,7 @@ export class Servers {
     return socket;
   }
 
-  cutOff(ids: string): void {
+  cutOff(ids: string | readonly string[]): void {
     for (const one of ids) {
       for (const { id: other } of this.cluster.nodes.filter(({ id }) => !ids.includes(id))) {
         this.#simulation.network.stop(one, other);

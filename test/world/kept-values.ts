@@ -64,7 +64,7 @@ export class KeptValues {
     operator.tell(`the values are in the group ${name}, on ${members?.join(' and ') ?? 'all servers'}`);
     if (name !== 'main') await operator.insist('a POST /groups', { name, members }, 409);
     const values = new KeptValues(operator, name, rule);
-    if (!operator.oneIn(4)) await values.#trim(members ?? operator.running);
+    if (!operator.oneIn(4)) await trimLog(operator, values.path, members ?? operator.running);
     // Either the limits keep the values, so that a full server can give up its copy, or only a stream does.
     const keepStreams = operator.oneIn(4);
     if (keepStreams) await operator.insist(`a POST ${values.path}/streams/oldest`, {});
@@ -74,21 +74,8 @@ export class KeptValues {
     return values;
   }
 
-  /** Ends the beginning of the log, so that new servers get a checkpoint first, and copy the values backward. */
-  async #trim(ids: readonly string[]): Promise<void> {
-    const operator = this.#operator;
-    operator.tell('the log is trimmed');
-    await operator.insist(`a PATCH ${this.path}/retention`, { keepBytes: MEGABYTE });
-    for (let count = 0; count < FILLERS; count++)
-      await operator.insist(`a PUT ${this.path}/kv/filler`, [count, FILLER]);
-    await operator.insist(`a DELETE ${this.path}/kv/filler`);
-    await this.checkpoint(ids);
-    await pause(SETTLE_MS);
-  }
-
-  async checkpoint(ids: readonly string[]): Promise<void> {
-    this.#operator.tell(`takes a checkpoint on ${ids.join(' and ')}`);
-    for (const id of ids) await this.#operator.insist(`${id} POST ${this.path}/checkpoints`, {});
+  checkpoint(ids: readonly string[]): Promise<void> {
+    return takeCheckpoints(this.#operator, this.path, ids);
   }
 
   /** Writes plain values and values of a stream, of about this size together. */
@@ -237,6 +224,25 @@ export class KeptValues {
       );
     });
   }
+}
+
+/**
+ * Ends the beginning of a group's log, so that new servers get a checkpoint first, and copy the values backward. `ids` are its servers.
+ * The caller must set the retention afterwards.
+ */
+export async function trimLog(operator: Operator, path: string, ids: readonly string[]): Promise<void> {
+  const [id] = ids;
+  operator.tell('the log is trimmed');
+  await operator.insist(`${id} PATCH ${path}/retention`, { keepBytes: MEGABYTE });
+  for (let count = 0; count < FILLERS; count++) await operator.insist(`${id} PUT ${path}/kv/filler`, [count, FILLER]);
+  await operator.insist(`${id} DELETE ${path}/kv/filler`);
+  await takeCheckpoints(operator, path, ids);
+  await pause(SETTLE_MS);
+}
+
+export async function takeCheckpoints(operator: Operator, path: string, ids: readonly string[]): Promise<void> {
+  operator.tell(`takes a checkpoint on ${ids.join(' and ')}`);
+  for (const id of ids) await operator.insist(`${id} POST ${path}/checkpoints`, {});
 }
 
 export function describe({ status, text }: Reply): string {

@@ -5,6 +5,8 @@ import type { Scene, Workload } from './scene.js';
 
 /** Short, because each simulated minute costs processor time. */
 export const GONE_MS = 2000;
+/** What docs/operations/deploy.md recommends. */
+export const GRACE_MS = 120_000;
 const DISK_BYTES = 32 * 1024 * 1024;
 /** A node with this much left is short of space, and below two thirds of it, its store is full. */
 const TIGHT_BYTES = 3 * 1024 * 1024;
@@ -144,15 +146,18 @@ export class Operator {
     await node.untilExit();
   }
 
-  /** Sends SIGTERM, and SIGKILL after this time, as a platform does. Returns whether the server has stopped before that. */
+  /** Sends SIGTERM, and SIGKILL after this time, as a platform does. Returns whether the server has exited with 0. */
   async stop(id: string, graceMs: number): Promise<boolean> {
     const node = this.scene.cluster.node(id);
     this.tell(`${id} is told to stop`);
     const timer = setTimeout(() => node.signal('SIGKILL'), graceMs);
-    const { signal } = await node.stop();
+    const { mayFailToStop } = this.scene.simulation.nodes;
+    mayFailToStop.add(id);
+    const { status, signal } = await node.stop();
+    mayFailToStop.delete(id);
     clearTimeout(timer);
-    this.tell(signal === null ? `${id} has stopped` : `${id} is killed, because it's still running`);
-    return signal === null;
+    this.tell(signal === null ? `${id} has exited with ${status}` : `${id} was killed before it had stopped`);
+    return status === 0;
   }
 
   async loseDisk(id: string): Promise<void> {
@@ -161,13 +166,14 @@ export class Operator {
     this.scene.simulation.nodes.replaceDisk(this.scene.cluster.node(id));
   }
 
-  /** Another program takes nearly all space until `relieve`, including what the node frees. */
+  /** Another program takes nearly all space until `freeDisks`, including what the node frees. */
   fillDisk(id: string): void {
     const leftBytes = this.scene.random.below(TIGHT_BYTES);
     this.tell(`another program only leaves ${leftBytes} bytes on the disk of ${id}`);
     this.filled.add(id);
+    const node = this.scene.cluster.node(id);
     const fill = async (): Promise<void> => {
-      const disk = this.diskOf(id);
+      const disk = this.scene.simulation.nodes.diskOf(node);
       const { free } = await disk.space();
       disk.foreignBytes += Math.max(0, free - leftBytes);
     };
@@ -193,7 +199,7 @@ export class Operator {
 
   cutOff(ids: Iterable<string>): void {
     this.tell(`cuts off ${[...ids].join(' and ')}`);
-    this.servers.cutOff([...ids].join(''));
+    this.servers.cutOff([...ids]);
   }
 
   reconnect(): void {
@@ -206,8 +212,12 @@ export class Operator {
     this.tell('links are fast, and disks are fast and have space');
     this.scene.simulation.nodes.slowSyncsMs.clear();
     this.scene.simulation.network.speedUp();
-    for (const filler of this.#fillers) clearInterval(filler);
-    for (const id of this.filled) this.diskOf(id).foreignBytes = 0;
+    this.freeDisks();
+  }
+
+  freeDisks(): void {
+    for (const filler of this.#fillers.splice(0)) clearInterval(filler);
+    for (const { id } of this.scene.cluster.nodes) this.diskOf(id).foreignBytes = 0;
   }
 }
 

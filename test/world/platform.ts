@@ -92,7 +92,7 @@ export function install(world: World, network: Network): () => void {
     },
   });
 
-  const wall = (): number => Math.floor(EPOCH + world.now + world.process.machine.wallErrorMs);
+  const wall = (): number => Math.floor(EPOCH + world.skippedMs + world.now + world.process.machine.wallErrorMs);
   class VirtualDate extends RealDate {
     constructor(...args: [] | [number]) {
       super(...((args.length === 0 ? [wall()] : args) as [number]));

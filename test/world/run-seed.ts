@@ -1,8 +1,9 @@
-// Runs one seed: a cluster, one workload, and faults.
+// Runs one seed: a cluster, one workload with faults, and then some operations.
 import { GONE_MS } from '../../src/engine/limits.js';
 import { Cluster } from '../cluster/cluster.js';
 import { injectFaults } from './faults.js';
 import { Simulation } from './index.js';
+import { type OperationsOptions, runOperations } from './operations/index.js';
 import { Scene } from './scene.js';
 import { Violation } from './story.js';
 import { TurnWatch } from './turn-watch.js';
@@ -20,7 +21,7 @@ export interface Report {
   readonly events: number;
 }
 
-interface RunOptions {
+interface RunOptions extends OperationsOptions {
   readonly onRecord?: ((line: string) => void) | undefined;
   /** Fails when a node works for long in one turn of its event loop. This depends on the processor, so a suspect is run twice. */
   readonly watchesTurns?: boolean;
@@ -30,14 +31,14 @@ interface RunOptions {
 export async function runSeed(
   seed: number,
   name = workloadOf(seed),
-  { onRecord, watchesTurns = false }: RunOptions = {},
+  { onRecord, watchesTurns = false, ...operations }: RunOptions = {},
 ): Promise<Report> {
-  if (!watchesTurns) return runOnce(seed, name, null, onRecord);
+  if (!watchesTurns) return runOnce(seed, name, operations, null, onRecord);
   const watch = new TurnWatch();
-  const report = await runOnce(seed, name, watch, onRecord);
+  const report = await runOnce(seed, name, operations, watch, onRecord);
   if (report.failure !== null || watch.long.length === 0) return report;
   const closer = new TurnWatch(watch.long);
-  await runOnce(seed, name, closer);
+  await runOnce(seed, name, operations, closer);
   const turn = closer.long.find(({ work }) => work.length > 0);
   if (turn === undefined) return report;
   const message = `${turn.node} does nothing else for ${Math.round(turn.ms)} ms of processor time`;
@@ -47,6 +48,7 @@ export async function runSeed(
 async function runOnce(
   seed: number,
   name: string,
+  operations: OperationsOptions,
   turnWatch: TurnWatch | null,
   onRecord?: (line: string) => void,
 ): Promise<Report> {
@@ -68,6 +70,7 @@ async function runOnce(
       try {
         scene = new Scene(simulation, cluster, workload.busyMs ?? BUSY_MS, injectFaults);
         await Promise.race([workload(scene), scene.broken]);
+        await Promise.race([runOperations(scene, workload, operations), scene.broken]);
         const [difference] = simulation.nodes.differences;
         scene.check(difference === undefined, `a node differs from the others: ${difference}`);
       } finally {

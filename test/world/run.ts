@@ -1,9 +1,11 @@
 // npm run world
 import { parseCount, parseOptions, print } from '../../scripts/program.js';
+import { PROCEDURES } from './operations/procedures.js';
 import { runSeed } from './run-seed.js';
 import { WORKLOADS } from './workloads/index.js';
 
-const USAGE = `usage: npm run world -- [--seed N] [--count N] [--workload NAME] [--turns] [--keep-going] [--verbose]
+const USAGE = `usage: npm run world -- [--seed N] [--count N] [--workload NAME] [--operations N] [--only NAMES]
+                        [--turns] [--keep-going] [--verbose]
 
 Runs a cluster of production nodes and real clients in one process, on simulated time, sockets and disks, with
 faults. A seed determines its run. The first seed that breaks a rule prints the story of what went wrong.
@@ -11,6 +13,8 @@ faults. A seed determines its run. The first seed that breaks a rule prints the 
   --seed N          first seed (default 1)
   --count N         number of seeds (default 1)
   --workload NAME   one of ${Object.keys(WORKLOADS).join(', ')}; by default the seed selects it
+  --operations N    number of random operations after the workload (default 2)
+  --only NAMES      chooses them from these, separated by commas: ${Object.keys(PROCEDURES).join(', ')}
   --turns           fails when a node does nothing else for 50 ms, and names what it did
   --keep-going      continues after a failure
   --verbose         prints one line for each seed, with the checksum of its history
@@ -20,6 +24,8 @@ const values = parseOptions(USAGE, {
   seed: { type: 'string', default: '1' },
   count: { type: 'string', default: '1' },
   workload: { type: 'string' },
+  operations: { type: 'string' },
+  only: { type: 'string' },
   turns: { type: 'boolean', default: false },
   'keep-going': { type: 'boolean', default: false },
   verbose: { type: 'boolean', default: false },
@@ -27,6 +33,7 @@ const values = parseOptions(USAGE, {
 });
 const first = parseCount('seed', values.seed);
 const count = parseCount('count', values.count);
+const operations = values.operations === undefined ? undefined : parseCount('operations', values.operations);
 const startedAt = performance.now();
 let virtualMs = 0;
 let seeds = 0;
@@ -35,6 +42,8 @@ for (let seed = first; seed < first + count && (failed === 0 || values['keep-goi
   const report = await runSeed(seed, values.workload, {
     onRecord: values.history ? print : undefined,
     watchesTurns: values.turns,
+    operations,
+    only: values.only?.split(','),
   });
   const { workload, failure, checksum } = report;
   seeds++;
@@ -48,8 +57,9 @@ for (let seed = first; seed < first + count && (failed === 0 || values['keep-goi
   if (failure === null) continue;
   failed++;
   for (const line of failure.story) print(line);
-  print(`\nseed ${seed} breaks the rule of test/world/workloads/${workload}.ts\n  ${failure.message}`);
-  print(`  repeat it with: npm run world -- --seed ${seed} --workload ${workload}`);
+  print(`\nseed ${seed} of test/world/workloads/${workload}.ts breaks a rule\n  ${failure.message}`);
+  const options = (['operations', 'only'] as const).map((name) => (name in values ? ` --${name} ${values[name]}` : ''));
+  print(`  repeat it with: npm run world -- --seed ${seed} --workload ${workload}${options.join('')}`);
 }
 const seconds = (performance.now() - startedAt) / 1000;
 print(

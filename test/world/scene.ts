@@ -22,6 +22,8 @@ export interface Workload {
   readonly busyMs?: number;
   /** How long a server must be away to lose its vote. Twenty times later, it's forgotten. Default: GONE_MS. */
   readonly goneMs?: number;
+  /** Set if the run can't continue with the operations in operations/index.ts. */
+  readonly skipsOperations?: boolean;
   /** Settings of each node. */
   readonly settings?: (id: string) => Readonly<Record<string, string>>;
 }
@@ -141,6 +143,18 @@ export class Scene {
     return new Promise(() => undefined);
   }
 
+  /** Ends the processes of all clients. */
+  async killClients(): Promise<void> {
+    const { world } = this.simulation;
+    // A caller that has waited for a client continues in that client's process.
+    await new Promise<void>((resolve) => world.after(0, resolve, world.test));
+    for (const { process } of this.#clients.values()) {
+      process.kill();
+      this.simulation.network.died(process);
+    }
+    this.#clients.clear();
+  }
+
   /** Waits until all clients have ended, all faults are repaired and nothing is under way. */
   async quiet(): Promise<void> {
     await this.#faults;
@@ -152,6 +166,11 @@ export class Scene {
   /** `about` names the keys, locks and clients that the story must tell of. */
   check(holds: boolean, message: string, ...about: readonly string[]): void {
     if (!holds) throw new Violation(message, about);
+  }
+
+  /** Ends the run, for work that the workload doesn't wait for. */
+  fail(error: unknown): void {
+    this.#break(error);
   }
 
   /** Each client begins with another node. */

@@ -23,6 +23,12 @@ const FREE_PORTS = 40_000;
 /** Where a server of node:http keeps its timer. */
 const REQUEST_CHECKS = 'http.server.connectionsCheckingInterval';
 
+/** One direction between two machines, by their names. */
+export interface Link {
+  readonly from: string;
+  readonly to: string;
+}
+
 interface Listener {
   readonly server: net.Server;
   readonly process: Process;
@@ -70,6 +76,13 @@ export class Network implements ClusterNetwork {
   /** Ends all limits, even for bytes that were already sent. */
   speedUp(): void {
     this.#rates.clear();
+  }
+
+  /** The slow links that are in the middle of a large message. */
+  get busyLinks(): readonly Link[] {
+    return [...this.sockets].flatMap(({ isBacklogged, process, peer }) =>
+      isBacklogged && peer !== null ? { from: process.machine.name, to: peer.process.machine.name } : [],
+    );
   }
 
   bytesPerSecond(from: Machine, to: Machine): number {
@@ -238,6 +251,13 @@ export class SimulatedSocket extends Duplex {
   /** How long the next bytes are under way. */
   get delayMs(): number {
     return 0.1 - Math.log(1 - this.#random.next()) * 0.1;
+  }
+
+  /** Whether a slow link needs more than one piece for what was sent. */
+  get isBacklogged(): boolean {
+    if (!this.#hasNextPiece || this.peer === null) return false;
+    const bytesPerSecond = this.#network.bytesPerSecond(this.process.machine, this.peer.process.machine);
+    return this.#unread > (bytesPerSecond * PIECE_MS) / 1000;
   }
 
   /** Both ends know each other, so bytes can flow. */

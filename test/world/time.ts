@@ -130,6 +130,8 @@ export class World {
   readonly random: Random;
   /** True time in milliseconds. Only the world knows it: processes have clocks. */
   now = 0;
+  /** Time that only the wall clocks show, because it has passed while nothing ran. */
+  skippedMs = 0;
   events = 0;
   /** The process whose event runs; null between events. */
   #process: Process | null = null;

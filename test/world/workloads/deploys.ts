@@ -181,5 +181,6 @@ export const deploys: Workload = Object.assign(
       scene.check(found === entry, `the state has ${found} for ${text}, but its caller got ${entry}`, 'operator');
     }
   },
-  { busyMs: 90_000, settings: () => ({ PAXMESH_VERSION_PAUSE_MS: String(PAUSE_MS) }) },
+  // New servers would begin with the oldest app.
+  { busyMs: 90_000, skipsOperations: true, settings: () => ({ PAXMESH_VERSION_PAUSE_MS: String(PAUSE_MS) }) },
 );

@@ -41,5 +41,7 @@ async function fill(scene: Scene): Promise<void> {
 }
 
 export const memory: Workload = Object.assign(fill, {
+  // The operations need a larger state.
+  skipsOperations: true,
   settings: (id: string) => ({ PAXMESH_STATE_BYTES_MAX: String(id === 'c' ? STATE_BYTES_MAX : 10 * STATE_BYTES_MAX) }),
 });

@@ -2,11 +2,9 @@
 import { FORGOTTEN_AFTER } from '../../../src/engine/limits.js';
 import { pause } from '../../cluster/node-process.js';
 import { KeptValues, STAYS_READABLE } from '../kept-values.js';
-import { GONE_MS, type Operator, withOwnFaults } from '../operator.js';
+import { GONE_MS, GRACE_MS, type Operator, withOwnFaults } from '../operator.js';
 
 const MEGABYTE = 1024 * 1024;
-/** What docs/operations/deploy.md recommends. */
-const GRACE_MS = 120_000;
 const FORGOTTEN_MS = FORGOTTEN_AFTER * GONE_MS;
 
 /** Writes values, and makes their copy to these servers take about this time. Returns their size. */
