@@ -1,12 +1,11 @@
 // Reads and changes the stores on the simulated disks, as the offline commands do.
 import { randomBytes } from 'node:crypto';
-import { holesIn } from '../../../src/engine/group/log/holes.js';
+import { holesIn } from '../../../src/engine/group/kept-log/gaps.js';
 import { type InstanceRange, type LogStore, WHOLE_STORE } from '../../../src/engine/log-store.js';
 import {
   copyGroup,
   type Gathered,
   gather,
-  listedGroups,
   planGathering,
   type Source,
 } from '../../../src/engine/offline/gather-groups.js';
@@ -97,7 +96,9 @@ export async function recoverStore(operator: Operator, self: string, from: reado
     ? planGathering(sources, optionsOf, (error) => operator.scene.fail(error))
     : planInPlace({ store, identity }, optionsOf));
   const main = groups.find(({ recovery }) => recovery.group === MAIN) as Gathered;
-  const placements = founderHas(await listedGroups(main.source.store, main.recovery), self, main.recovery.writes);
+  const others = groups.filter((each) => each !== main);
+  const recovered = others.map(({ recovery }) => ({ id: recovery.group, at: recovery.after.version }));
+  const placements = founderHas(recovered, self, main.recovery.writes);
   if (from.length > 0) for (const group of groups) await copyGroup(group, store);
   await store.commit([
     { group: WHOLE_STORE, writes: [{ type: 'votes-lost', detail: null }] },
