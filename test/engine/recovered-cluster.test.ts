@@ -52,6 +52,26 @@ async function regrown() {
   return { cluster, value, recoveredAt };
 }
 
+test('a founder with a new store still joins if it restarts before it was added', async () => {
+  const cluster = await Cluster.start(OPTIONS);
+  for (const id of cluster.ids) cluster.kill(id);
+  await recover(cluster, 'a', 'second');
+  await start(cluster, 'a');
+  cluster.isLost = ({ message }) => message.type === 'join-request';
+  await cluster.wipe('b');
+  await cluster.until('b has the state', () => cluster.disk('b').checkpoint >= 0);
+  cluster.kill('b');
+  cluster.isLost = () => false;
+  await start(cluster, 'b');
+  await cluster.run(5000);
+  await cluster.result(cluster.group('a').members.remove('b'));
+  await cluster.run(1000);
+  cluster.kill('b');
+  await cluster.startNode('b');
+  await cluster.run(20_000);
+  assert.equal(cluster.group('a').members.list().members.length, 1, 'a node that was removed stays out');
+});
+
 /** Adds a server, which must never have a former gid, and must get the value. */
 async function mustJoin(cluster: Cluster, id: NodeId, via: NodeId, value: InstanceId): Promise<void> {
   const gids = new Set<string | null>([null]);

@@ -9,6 +9,7 @@ import os from 'node:os';
 import perfHooks from 'node:perf_hooks';
 import timers from 'node:timers';
 import timersPromises from 'node:timers/promises';
+import v8 from 'node:v8';
 import { clock } from '../../packages/client/src/platform.js';
 import { systemClock } from '../../src/engine/system-clock.js';
 import type { Network } from './sockets.js';
@@ -17,10 +18,13 @@ import type { ProcessEvent, World } from './time.js';
 export const realSetImmediate = setImmediate;
 const RealDate = Date;
 const realFetch = fetch;
+const realSerialize = v8.serialize;
 const EPOCH = RealDate.UTC(2030, 0, 1);
 const TIMER_MS_MAX = 2 ** 31 - 1;
 const IMMEDIATE_MS_MAX = 3;
 const CONNECT_MS_MAX = 10_000;
+/** What V8 needs to serialize a number, or the frame of a string or an object. */
+const ITEM_BYTES_MAX = 9;
 /** Error of calculations with fractions. */
 const CLOCK_ERROR_MS = 0.001;
 
@@ -37,6 +41,24 @@ syncBuiltinESMExports();
 /** Returns the time that Node.js waits. */
 function whole(ms = 1): number {
   return ms >= 1 && ms <= TIMER_MS_MAX ? Math.trunc(ms) : 1;
+}
+
+/**
+ * V8 writes a number or a string in more bytes or fewer, depending on what this process has run before, and on a slow link bytes are time.
+ * So the result is padded to a length that only depends on the value. Reading ignores the padding.
+ */
+function serializeEvenly(value: unknown): Buffer {
+  const bytes = realSerialize(value);
+  return Buffer.concat([bytes], Math.max(bytes.length, serializedBytesMax(value, new Set())));
+}
+
+function serializedBytesMax(value: unknown, seen: Set<object>): number {
+  if (typeof value === 'string') return ITEM_BYTES_MAX + 2 * value.length;
+  if (typeof value !== 'object' || value === null || seen.has(value)) return ITEM_BYTES_MAX;
+  seen.add(value);
+  if (ArrayBuffer.isView(value)) return 2 * ITEM_BYTES_MAX + value.byteLength;
+  const items = Symbol.iterator in value ? [...(value as Iterable<unknown>)] : Object.entries(value).flat();
+  return items.reduce<number>((sum, item) => sum + serializedBytesMax(item, seen), ITEM_BYTES_MAX);
 }
 
 /** Replaces the clocks, timers, random numbers and sockets of this process. Returns a function that restores them. */
@@ -128,6 +150,7 @@ export function install(world: World, network: Network): () => void {
     return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20)}`;
   }
 
+  replace(v8, { serialize: serializeEvenly });
   replace(process, { pid: { get: () => world.process.pid } });
   replace(os, { hostname: () => world.process.machine.name });
   const connect = (target: number | { readonly port: number | string }) =>
