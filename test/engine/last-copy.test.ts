@@ -90,7 +90,8 @@ test('a recovery uses a vote in another store if the next instance proves it', a
   await to.close();
 });
 
-test('a vote that was not chosen is never read, although no member has the chosen value', async () => {
+/** Returns a cluster in which a is down, and has kept a vote that wasn't chosen. The chosen value is damaged on both others. */
+async function withOutvotedVote() {
   const cluster = await Cluster.start();
   await cluster.result(cluster.group('a').master.transfer('a'));
   await post(cluster, 3);
@@ -111,15 +112,46 @@ test('a vote that was not chosen is never read, although no member has the chose
   cluster.isLost = isFromLog;
   await cluster.startNode('a');
   await install(cluster, 'a', 'b');
+  await post(cluster, 2, 'b');
+  await cluster.run(100);
   cluster.kill('a');
   cluster.isLost = () => false;
+  return { cluster, instance };
+}
+
+async function mustBeLost(cluster: Cluster, instance: InstanceId): Promise<void> {
   await cluster.startNode('a');
-  await cluster.until('a is ready', () => isReady(cluster, 'a'));
+  await cluster.run(15_000);
   const answers = await cluster.answers(cluster.ids.map((id) => cluster.group(id).log.instance(instance)));
   assert.deepEqual(
     answers.map((answer) => answer.status === 'rejected' && answer.reason.code),
     ['instance-lost', 'instance-lost', 'instance-lost'],
   );
+}
+
+test('a vote that was not chosen is never read, although no member has the chosen value', async () => {
+  const { cluster, instance } = await withOutvotedVote();
+  await mustBeLost(cluster, instance);
+});
+
+test('a vote that was not chosen is never read, even if its mark is damaged', async () => {
+  const { cluster, instance } = await withOutvotedVote();
+  await cluster.damageVariable('a', 'undecided');
+  await mustBeLost(cluster, instance);
+});
+
+test('a value is not lost while its only holder stores it as chosen', async () => {
+  const { cluster, value } = await withLastCopyInVote(0);
+  for (const id of ['a', 'b']) await cluster.startNode(id);
+  await install(cluster, 'b', 'c');
+  const release = cluster.hangDisk('b');
+  cluster.isLost = (sent) => sent.to !== 'b' && isFromLog(sent);
+  await cluster.run(20_000);
+  cluster.isLost = () => false;
+  const [answer] = await cluster.answers([cluster.group('c').log.instance(value)]);
+  assert.equal(answer?.status === 'rejected' && answer.reason.code, 'catching-up');
+  release();
+  await cluster.until('c has it', () => cluster.disk('c').record(value) !== undefined);
 });
 
 // -------------------------------------------------------------------------------------- holes
@@ -175,6 +207,23 @@ test('the hole of a deleted copy does not hide the values of the next one', asyn
   await place(['c']);
   await restart('c');
   assert.equal((await cluster.result(acme('c').log.instance(hole))).values.length, 1);
+});
+
+test('old changes of keys that left with the last member count as trimmed', async () => {
+  const cluster = await Cluster.start({ nodes: ['a'] });
+  const put = { machine: 'kv', ...jsonDraft({ op: 'put', key: 'k', value: 1 }) };
+  for (let count = 0; count < 10; count++) await cluster.result(cluster.group('a').proposals.submit(put));
+  const [value = 0] = await post(cluster, 1);
+  await cluster.result(cluster.group('a').checkpoints.take());
+  cluster.isLost = ({ message }) =>
+    message.type === 'teach' && message.entries.some(({ instance }) => instance <= value);
+  await cluster.join('b');
+  await cluster.result(cluster.group('a').members.replace('a', { id: 'b', url: 'http://b' }));
+  cluster.isLost = ({ message }) => 'entries' in message && message.entries.some(({ instance }) => instance < value);
+  await install(cluster, 'b', 'a');
+  await cluster.run(20_000);
+  assert.equal(cluster.group('b').members.list().members.length, 1);
+  assert.deepEqual([cluster.group('b').log.firstKept, holesIn(cluster.disk('b').variables)], [value, []]);
 });
 
 test('a hole ends when the node learns its instances again', async () => {
@@ -277,6 +326,20 @@ test('servers that were replaced together do not rely on each other when the new
   assert.deepEqual(stopped, [{}, {}, {}]);
   await cluster.run(110_000);
   for (const { lastCopy } of stopped) assert.match(lastCopy ?? '', /of group main/);
+});
+
+test('a replaced server that gave up still does not leave after a restart', async () => {
+  const { cluster } = await trimmed({ leaseMs: 1000 });
+  cluster.isLost = hasEntries;
+  for (const id of ['d', 'e', 'f']) await cluster.join(id, true);
+  await cluster.run(3000);
+  for (const id of ['a', 'b', 'c']) stop(cluster, id);
+  await cluster.run(10_000);
+  for (const id of 'abcdef') cluster.kill(id);
+  await cluster.startNode('a');
+  const stopped = stop(cluster, 'a');
+  await cluster.run(70_000);
+  assert.match(stopped.lastCopy ?? '', /of group main/);
 });
 
 test('a whole cluster stops cleanly, even if one voter has handed its vote over first', async () => {

@@ -58,3 +58,24 @@ test('an idle node repairs a record that it finds damaged when a member asks for
   for (const id of ['a', 'c']) cluster.kill(id);
   assert.deepEqual(await valuesAt(cluster, 'b', first + 5), ['log']);
 });
+
+test('a node that loses its checkpoint during a copy finishes the copy, and writes a new one', async () => {
+  const cluster = await Cluster.start();
+  cluster.kill('c');
+  const [missed = 0] = await post(cluster, 10);
+  await cluster.result(cluster.group('a').checkpoints.take());
+  cluster.isLost = ({ message }) => message.type === 'teach' || message.type === 'log-reply';
+  await cluster.startNode('c');
+  await cluster.run(100);
+  cluster.node('a').main.checkpoints.offer('c', 0);
+  await cluster.until('c has the state', () => cluster.disk('c').checkpoint > missed);
+  await post(cluster, 2);
+  await cluster.run(100);
+  cluster.kill('c');
+  cluster.damageCheckpoints('c');
+  cluster.isLost = () => false;
+  await cluster.startNode('c');
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  await cluster.run(100);
+  assert.ok(cluster.disk('c').record(missed) !== undefined && cluster.disk('c').isIntact());
+});

@@ -1,7 +1,13 @@
 // Mistakes that lose or hide the last copy of a value around a checkpoint, a copy or a stop, or leave known damage unrepaired.
-import { instead, type Mutant, never, scripted, skip } from './mutant.js';
+import { instead, type Mutant, mutant, never, scripted, skip } from './mutant.js';
 
 export const LAST_COPY_MUTANTS: readonly Mutant[] = [
+  mutant(
+    'a copy passes whatever no member has sent',
+    { 'silence-makes-no-hole': ['found.isLost', 'true'] },
+    'holes-are-exact',
+    'interrupted-copies',
+  ),
   scripted(
     'installing a checkpoint drops the open vote',
     { 'install-keeps-the-vote': instead('const vote = [];') },
@@ -57,13 +63,13 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a removed server leaves when its links break',
-    { 'silence-confirms-no-copy': ['isGoing || ', ''] },
+    { 'silence-confirms-no-copy': ['mustHandOver || ', ''] },
     'test/engine/last-copy.test.ts',
     'a removed server that has to give up says what only its store has',
   ),
   scripted(
     'a removed server leaves with the only vote of a group',
-    { 'removed-voters-keep-their-copy': [' && !isGoing', ''] },
+    { 'removed-voters-keep-their-copy': [' && !mustHandOver', ''] },
     'test/engine/last-copy.test.ts',
     'a removed server that loses its links while it still has the only vote waits for them',
   ),
@@ -77,7 +83,7 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'replaced servers count each other as copies',
     {
       'only-staying-voters-confirm': instead(
-        'const reports = current.members.flatMap(({ id }) => reportOf(id)); this.#ask(current.members.map(({ id }) => id), this.#stop);',
+        'const all = current.members.map(({ id }) => id); this.#ask(all, stop); const reports = this.#reportsSince(stop, all);',
       ),
     },
     'test/engine/last-copy.test.ts',
@@ -85,7 +91,7 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'an observer that is stopped waits for a cluster that is down',
-    { 'handed-over-votes-leave-a-duty': ['hadVote && ', ''] },
+    { 'handed-over-votes-leave-a-duty': ['stop.hadVote && ', ''] },
     'test/engine/last-copy.test.ts',
     'a whole cluster stops cleanly, even if one voter has handed its vote over first',
   ),
@@ -112,5 +118,41 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     { 'damaged-records-are-fetched': skip },
     'test/engine/repairs.test.ts',
     'an idle node repairs a record that it finds damaged when a member asks for it',
+  ),
+  scripted(
+    'a replaced server forgets its handover when it restarts',
+    { 'handovers-outlive-a-restart': [' || this.#isHandingOver', ''] },
+    'test/engine/last-copy.test.ts',
+    'a replaced server that gave up still does not leave after a restart',
+  ),
+  scripted(
+    'a vote that is being stored as chosen counts as lacking',
+    { 'arriving-entries-are-not-lacking': never },
+    'test/engine/last-copy.test.ts',
+    'a value is not lost while its only holder stores it as chosen',
+  ),
+  scripted(
+    'an undecided vote counts as chosen if its mark is damaged',
+    { 'lost-marks-need-proof': never },
+    'test/engine/last-copy.test.ts',
+    'a vote that was not chosen is never read, even if its mark is damaged',
+  ),
+  scripted(
+    'instances before the first value become a hole',
+    { 'loss-deletes-nothing': ['this.bounds.firstValue', '0'] },
+    'test/engine/last-copy.test.ts',
+    'old changes of keys that left with the last member count as trimmed',
+  ),
+  scripted(
+    'entries that were learned again stay in memory',
+    { 'relearned-entries-are-stored': instead('this.#group.logCache.logStart') },
+    'test/engine/repairs.test.ts',
+    'a node that loses its checkpoint during a copy finishes the copy, and writes a new one',
+  ),
+  scripted(
+    'a founder gives up joining when it restarts',
+    { 'founders-ask-after-a-restart': never },
+    'test/engine/recovered-cluster.test.ts',
+    'a founder with a new store still joins if it restarts before it was added',
   ),
 ];

@@ -447,7 +447,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a node forgets a page that it copied during a trim',
-    { 'copy-outlives-a-trim': [/if \(.*?\)/, 'if (this.#cutAt === 0)'] },
+    { 'copy-outlives-a-trim': [/if \(.*?\)/, 'if (cuts === this.#cuts)'] },
     'test/engine/kept-values.test.ts',
     'a node knows that it has copied a page if a trim of older entries started during the write',
   ),

@@ -77,7 +77,7 @@ async function prepare(site: Site, values: Values): Promise<void> {
     await site.insist(`PATCH /groups/${group}/retention`, KEEP_ALL);
     await values.adopt(group);
   }
-  const members = operator.oneIn(5) ? undefined : operator.shuffled(site.ids).slice(0, operator.pick([1, 1, 2, 2, 3]));
+  const members = operator.oneIn(5) ? undefined : operator.shuffled(site.ids).slice(0, operator.pick([1, 1, 2, 3, 3]));
   operator.tell(`adds the group ${GROUP} on ${members?.join(' and ') ?? 'all servers'}`);
   await site.insist('POST /groups', { name: GROUP, members }, 409);
   if (!operator.oneIn(4)) await trimLog(operator, `/groups/${GROUP}`, members ?? site.ids);

@@ -1,10 +1,11 @@
 // The operations, each as docs/operations describes it.
 import { MAIN } from '../../../src/state/system/groups.js';
+import { pause } from '../../cluster/node-process.js';
 import { takeCheckpoints } from '../kept-values.js';
 import { GRACE_MS, type Operator } from '../operator.js';
 import { GROUP, SERVERS_MIN, type Site, votersOf } from './site.js';
 import { damageCheckpoints, recoverStore } from './stores.js';
-import type { Troubles } from './troubles.js';
+import { BREAK_MS, type Troubles } from './troubles.js';
 import type { Values } from './values.js';
 
 const HAS_MOVED = 'a removed server exits with 0 once its groups have moved';
@@ -135,8 +136,15 @@ async function move({ operator, site, values, troubles }: Context): Promise<void
   troubles.begin({ mayCrash: !isDamaged });
   troubles.startClients();
   await (operator.oneIn(4) ? values.untilComplete() : troubles.untilBreak());
+  // The group can also be moved away because that server is down, which then still has whatever its unfinished copy left behind.
+  const isDown = former.length >= SERVERS_MIN && !operator.oneIn(3);
+  if (isDown) {
+    await pause(BREAK_MS);
+    await operator.crash(left);
+  }
   await moveTo(away);
-  if (operator.oneIn(2)) await values.untilComplete();
+  operator.start(left);
+  if (isDown || operator.oneIn(2)) await values.untilComplete();
   await moveTo(operator.oneIn(2) ? former : [left]);
 }
 

@@ -7,7 +7,7 @@ import { GROUP, type Site } from './site.js';
 import type { Values } from './values.js';
 
 /** Long enough for both ends of a link to give it up. */
-const BREAK_MS = 1000;
+export const BREAK_MS = 1000;
 const DOWN_MS_MAX = 15_000;
 const BEHIND_MS_MAX = 6000;
 /** A store checks its free space every second. */

@@ -65,13 +65,13 @@ export class Backfill {
     return this.#isBlocked ? tracker.current.members.flatMap(({ id }) => (tracker.isLive(id) ? [] : id)) : [];
   }
 
-  /** Called when a checkpoint has replaced the log. */
+  /** Called when a checkpoint was installed, so that the log now begins after it. */
   installed(): void {
     this.#forgetUncopied();
     this.retry();
   }
 
-  /** A longer retention must not bring back what this node didn't copy. */
+  /** Gives up the instances that had already expired. Otherwise, raising the retention would make this node look for them again. */
   #forgetUncopied(): void {
     const { keptLog } = this.#group;
     keptLog.forgetBelow(keptLog.firstKept);
@@ -172,7 +172,8 @@ export class Backfill {
     if (range === undefined) return false;
     const { entries, lacks } = await storedLog.holding(end - 1, 1);
     await this.#mustLeadTo(end, entries);
-    // The last readable entry is written again, because a store's log ends with its newest record, and may not have one yet.
+    // A store finds the end of its log by its newest record, and has none if nothing was chosen since the checkpoint. Without writing the
+    // range's last readable entry again, it would take the joined log for empty.
     const last = lacks !== null && lacks.first > range.first ? await storedLog.read(lacks.first - 1, 1, 1) : entries;
     return this.#mayWrite && storedLog.extend({ first: range.first, end }, last, [], cuts);
   }
@@ -182,14 +183,14 @@ export class Backfill {
     const { capacity, keptLog, logCache, storedLog } = this.#group;
     const { logStart, storeStart: end } = logCache;
     const { cuts } = storedLog;
-    // Copying only a part would make the disk short of space, so that it would be deleted again.
+    // Unless all of the copy fits, it would fill the disk until the trimmer evicts it, and then begin again.
     if (!capacity.hasSpare(keptLog.missingBytes) || end > logCache.lastChosen + 1) return false;
     const page = [...(await source.before(keptLog.firstKept, logStart))];
-    const holes = page.length === 0 ? await this.#holeBefore(logStart) : [];
-    const first = page[0]?.instance ?? holes[0]?.first;
-    if (first === undefined) return false;
-    // These were learned again, and are only in memory.
+    const holes = page.length === 0 && keptLog.firstKept < logStart ? await this.#holeBefore(logStart) : [];
+    // A node that lost its checkpoint has learned older entries again. The store ignored them, because they came before its log.
     if (end > logStart) page.push(...(await logCache.read(logStart, end - logStart, Number.POSITIVE_INFINITY)));
+    const first = holes[0]?.first ?? page[0]?.instance;
+    if (first === undefined) return false;
     await this.#mustLeadTo(end, page);
     return this.#mayWrite && storedLog.extend({ first, end }, page, holes, cuts);
   }

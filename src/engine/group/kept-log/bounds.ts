@@ -1,5 +1,5 @@
-// The bounds of a group's log on one node: from where it can be read, and up to where it may be deleted. This is the only file that
-// decides either. trimmer.ts carries out the deletions, and no other part of a running group deletes a record.
+// The bounds of a group's log on one node: from where it can be read, and up to where it may be deleted. Both follow from the
+// inputs of one function, `logBounds`. trimmer.ts carries out the deletions, and no other part of a running group deletes a record.
 //
 // A checkpoint has the state, but not the values of `log` and of streams, or the commands of users' machines. Those only exist in the
 // log, so the log is users' data, and a node can't simply delete what its checkpoint covers. Here is a node that was down for a while,
@@ -12,7 +12,10 @@
 //            |                      |                                                                    |
 //              [======= a detached range =========)?         <-- being copied    [====== the log ========]      this node's store
 //                                   |              |                             |         |
-//                              trimBefore     an open vote                   logStart  firstNeeded
+//                     trimBefore = evictBefore   an undecided vote           logStart  firstNeeded
+//
+// On a nearly full disk, `trimBefore` can move up to `firstValue`, and `evictBefore` up to `firstNeeded`. `forgottenBefore` follows the
+// trims. It also moves when a copy ends, or finds that the other members have given up its oldest instances.
 //
 // Nodes don't agree on these positions, because freeing space would then need a commit, which a full disk can prevent. Each node computes
 // its own from the replicated retention, so they differ a little, and a reader may find a few expired instances on one node only.

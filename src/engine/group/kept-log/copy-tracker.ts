@@ -49,8 +49,14 @@ interface Decision extends Wait {
 interface Stop extends Wait {
   /** The first request that was sent after that. */
   readonly firstId: number;
+  /** Whether it had a vote then, or had given it up in an earlier stop that didn't finish. */
   readonly hadVote: boolean;
+  /** The version of the first members in which it was seen without a vote, or null. */
+  votedUntil: InstanceId | null;
 }
+
+/** Records that this node was told to stop and isn't expected back, and that its values haven't been confirmed yet. */
+const HANDOVER_VARIABLE = 'handover';
 
 /** A wait can last for days and in every group, so the pause between its requests grows with it, within these limits. */
 const PAUSE_SHARE = 1 / 10;
@@ -76,6 +82,8 @@ export class CopyTracker {
   #readiness: Wait | null = null;
   #hasBeenReady = false;
   #stop: Stop | null = null;
+  /** See HANDOVER_VARIABLE. */
+  #isHandingOver = false;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -106,7 +114,7 @@ export class CopyTracker {
     if (loop.replica === null || health.isCorrupt) return;
     if (found.length > 0) backfill.retry();
     const report = this.#own;
-    // The peer may delete its copy on this word, so what it has said before must not count here.
+    // The peer might now delete its copy because this node has one. So this node must ask again before it deletes its own, or both would.
     if (keepsCopy(report)) this.#decisions.delete(self);
     loop.send(peer, { type: 'stored-report', id, ...report });
     // It may have opened the group after this node asked.
@@ -151,13 +159,13 @@ export class CopyTracker {
       stored: storedLog.durable,
       lost: keptLog.unreadable,
       isShort: capacity.isShort,
-      isLeaving: this.#isLeaving(self),
+      isLeaving: this.#isLosingVote(self),
       isStopping: tracker.isStopping(self),
     };
   }
 
   /** Whether the node has no vote, or is about to lose it, as far as this one knows. */
-  #isLeaving(id: NodeId): boolean {
+  #isLosingVote(id: NodeId): boolean {
     const { placement, tracker } = this.#group;
     const { role, successor } = memberOf(tracker.current, id) ?? {};
     if (role !== 'voter' || successor !== undefined) return true;
@@ -245,38 +253,68 @@ export class CopyTracker {
     return role === 'voter' || !tracker.hasQuorum() || this.canDoWithout(self);
   }
 
+  /** Called at start. */
+  loaded(variables: ReadonlyMap<string, string>): void {
+    this.#isHandingOver = JSON.parse(variables.get(HANDOVER_VARIABLE) ?? '{}').isUnfinished === true;
+  }
+
   /**
    * Returns the kept instances that only this store is known to have, if this node isn't expected back. Must be called repeatedly from the
    * moment that the node is told to stop.
    *
-   * A clean exit tells the operator that the disk of a removed or replaced server can go, so such a server needs proof that a voter that
-   * stays has its values. Silence is no proof, so broken links keep it running. But a report from earlier in the same stop still counts,
-   * which lets a whole cluster stop at once. A voter that stays has the same duty if it's replaced later, so the last one never leaves.
+   * The disk of a removed or replaced server is about to be deleted, so such a server needs a report that its values are on a voter that
+   * stays. Silence is no such report, so broken links keep it running. But a report from earlier in the same stop still counts, which lets
+   * a whole cluster stop at once. If the voter that reported is replaced later, it must in turn get a report from one that stays, so
+   * there's always a server that has the values and won't exit cleanly.
    *
    * An observer or a standby that's merely stopped keeps its disk, and must be able to stop while the cluster is down. It only stays if
-   * all voters have answered, and none has the values.
+   * all voters have answered, and none has the values. A server that has handed its vote over looks like any standby after a restart, so
+   * its store records that its values haven't been confirmed yet.
    */
   lastCopy(): Ranges {
-    const { clock, keptLog, logCache, placement, self, storedLog, tracker } = this.#group;
+    const { clock, placement, self, tracker } = this.#group;
     const { current } = tracker;
     const role = memberOf(current, self)?.role;
-    this.#stop ??= { firstId: this.#nextId, hadVote: role === 'voter', since: clock.now(), askAt: 0 };
-    const { firstId, hadVote } = this.#stop;
+    const hadVote = role === 'voter' || this.#isHandingOver;
+    this.#stop ??= { firstId: this.#nextId, hadVote, votedUntil: null, since: clock.now(), askAt: 0 };
+    const stop = this.#stop;
     // A removal only finishes when the others have the values, or by force.
-    if (role === undefined || placement?.isInCluster(self) === false) return [];
-    const isGoing = this.#isRemoved(self) || (hadVote && this.#isLeaving(self));
-    if (role === 'voter' && !isGoing) return [];
+    const isGone = role === undefined || placement?.isInCluster(self) === false;
+    const mustHandOver = this.#isRemoved(self) || (stop.hadVote && this.#isLosingVote(self));
+    const unconfirmed = isGone || (role === 'voter' && !mustHandOver) ? [] : this.#unconfirmed(stop);
+    this.#recordHandover(mustHandOver && unconfirmed.length > 0);
+    if (unconfirmed.length === 0) return unconfirmed;
     const voters = votersOf(current).map(({ id }) => id);
-    const staying = voters.filter((id) => !this.#isLeaving(id) && !this.#isRemoved(id));
-    // If every majority includes a voter that stays, one of those has stored each instance since the last change of members.
-    const end = voters.length - staying.length < quorumOf(current) ? current.version : logCache.lastChosen + 1;
+    this.#ask(voters, stop);
+    return mustHandOver || voters.every((id) => this.#reportsSince(stop, [id]).length > 0) ? unconfirmed : [];
+  }
+
+  /** Returns the values of this node that no voter that stays has reported during this stop. */
+  #unconfirmed(stop: Stop): Ranges {
+    const { keptLog, logCache, self, storedLog, tracker } = this.#group;
+    const { current } = tracker;
+    const voters = votersOf(current).map(({ id }) => id);
+    const staying = voters.filter((id) => !this.#isLosingVote(id) && !this.#isRemoved(id));
+    // The other voters might be stopping, too, so they're asked right away.
+    if (!voters.includes(self) && stop.votedUntil === null)
+      Object.assign(stop, { votedUntil: current.version, askAt: 0 });
+    // Later instances were stored by a majority without this node, or by one that includes a voter that stays.
+    const isEveryMajorityStaying = voters.length - staying.length < quorumOf(current);
+    const end = stop.votedUntil ?? (isEveryMajorityStaying ? current.version : logCache.lastChosen + 1);
     const own = clipRanges(without(storedLog.ranges, storedLog.unreadable), { first: keptLog.bounds.firstValue, end });
-    const reportOf = (id: NodeId) => [this.#reports.get(id) ?? []].flat().filter((report) => report.id >= firstId);
-    const reports = staying.flatMap(reportOf).filter((report) => !report.isLeaving);
+    const reports = this.#reportsSince(stop, staying).filter((report) => !report.isLeaving);
     const expired = reports.map(({ firstValue }) => ({ first: 0, end: firstValue }));
-    const unconfirmed = without(own, [...expired, ...readableIn(reports)]);
-    if (unconfirmed.length > 0) this.#ask(voters, this.#stop);
-    return isGoing || voters.every((id) => reportOf(id).length > 0) ? unconfirmed : [];
+    return without(own, [...expired, ...readableIn(reports)]);
+  }
+
+  #reportsSince({ firstId }: Stop, members: readonly NodeId[]): readonly Report[] {
+    return members.flatMap((id) => this.#reports.get(id) ?? []).filter(({ id }) => id >= firstId);
+  }
+
+  #recordHandover(isUnfinished: boolean): void {
+    if (isUnfinished !== this.#isHandingOver)
+      this.#group.loop.writeVariable(HANDOVER_VARIABLE, { version: -1, isUnfinished });
+    this.#isHandingOver = isUnfinished;
   }
 
   /** Returns whether a majority of the voters other than `member` has all values, or those below `before`, and keeps them. */
@@ -297,7 +335,7 @@ export class CopyTracker {
     const others = votersOf(tracker.current).flatMap(({ id }) => (id === member ? [] : id));
     const holders = others.filter((id) => {
       const report = reportOf(id);
-      const isStaying = !this.#isLeaving(id) && !tracker.isStopping(id);
+      const isStaying = !this.#isLosingVote(id) && !tracker.isStopping(id);
       return report !== null && keepsCopy(report) && isStaying && hasAll(report, wanted, readable);
     });
     const isSpare = 2 * holders.length > others.length;

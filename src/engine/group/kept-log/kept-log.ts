@@ -97,9 +97,10 @@ export class KeptLog {
     return this.bounds.firstKept;
   }
 
-  /** Whether the log on this node goes back as far as it should. It can still have holes. */
+  /** Whether the log in this node's store goes back as far as it should. It can still have holes. */
   get isComplete(): boolean {
-    return this.firstKept >= this.#group.logCache.logStart;
+    const { lastChosen, storeStart } = this.#group.logCache;
+    return this.firstKept >= Math.min(storeStart, lastChosen + 1);
   }
 
   /** The holes and the damaged records that this node knows of in the kept part of its store. */
@@ -228,12 +229,13 @@ export class KeptLog {
     if (chosen !== null && chosen.length > 0) return chosen;
     const all = [own.lacks ?? { first: from, end: from + 1 }, ...lacking.values()];
     const [first, end] = [Math.max(...all.map(({ first }) => first)), Math.min(...all.map(({ end }) => end))];
-    // These instances expired on another member, so they count as trimmed instead of lost.
-    const trimmedEnd = Math.min(end, forgottenBefore, logCache.logStart);
-    if (first <= this.firstKept && this.firstKept < trimmedEnd) this.forgetBelow(trimmedEnd);
     const haveAllAnswered = own.lacks !== null && logFetcher.members.every((id) => lacking.has(id));
     const areMembersCurrent = logFetcher.wouldKnowOfChange && logFetcher.areUnchangedSince(membersSince);
     const isLost = haveAllAnswered && areMembersCurrent && chosen !== null;
+    // The oldest instances count as trimmed instead of lost if they have expired on another member. So do those before the first value,
+    // because a member that leaves only waits for its values to be copied.
+    const trimmedEnd = Math.min(end, Math.max(forgottenBefore, isLost ? this.bounds.firstValue : 0), logCache.logStart);
+    if (first <= this.firstKept && this.firstKept < trimmedEnd) this.forgetBelow(trimmedEnd);
     return { first: Math.max(first, this.firstKept), end, isLost, isAnyDown };
   }
 

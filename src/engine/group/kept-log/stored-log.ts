@@ -19,7 +19,8 @@
 //    stored record is harmless, because whatever brings that instance back either writes it or marks it again.
 // 2. Nothing is written in place of a damaged record but its own value, and each read tries it again, so it's back as soon as the disk
 //    returns it.
-// 3. A trim and an extension never overlap in the store, which doesn't order them. A trim waits for a running extension, and no extension
+// 3. An instance that's being written is neither read nor reported as lacking, because a reader would take that for its loss.
+// 4. A trim and an extension never overlap in the store, which doesn't order them. A trim waits for a running extension, and no extension
 //    starts during a trim. Otherwise one could undo the other, and the log in memory wouldn't begin where the stored one does.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
@@ -54,6 +55,8 @@ export class StoredLog {
   #undecided: Ranges = [];
   /** Former holes whose records aren't on disk yet. */
   #filling: Ranges = [];
+  /** What the running extension adds to the store, less what was trimmed since it began. */
+  #arriving: Ranges = [];
   /** Records whose last read failed. */
   #damaged: Ranges = [];
   /** Until this resolves, a detached range may have a vote in place of a chosen entry. */
@@ -62,18 +65,22 @@ export class StoredLog {
   /** Trims that haven't reached the store. */
   #trims = 0;
   #cuts = 0;
-  /** The highest instance that the log was trimmed to since the last extension began, or END_OF_LOG if it was detached. */
-  #cutAt: InstanceId = 0;
 
   constructor(group: Uses) {
     this.#group = group;
   }
 
   /** Called each time the store was opened. */
-  loaded({ detached = [], firstKept, last, variables }: StoredGroup): void {
+  loaded({ damage, detached = [], firstKept, last, variables }: StoredGroup): void {
     this.#holes = holesIn(variables);
     this.#undecided = undecidedIn(variables);
     this.#filling = [];
+    this.#arriving = [];
+    // The damage might have been the variable, so each record that could be a vote needs proof.
+    if (damage.some(({ hidesVote }) => hidesVote)) {
+      const newest = detached.map(({ end }) => ({ first: end - 1, end }));
+      this.#markInBackground(this.#holes, unionOf(this.#undecided, newest));
+    }
     const end = last === null ? firstKept : last.instance + Number(last.chosen);
     this.#chosen = [...without(detached, this.#undecided), { first: firstKept, end }];
     this.#loadedVote = last?.chosen === false ? last.instance : null;
@@ -178,7 +185,7 @@ export class StoredLog {
   /** The answer never spans a vote, so that a reader asks for that instance before it takes it for lost. */
   async #lacking(from: InstanceId, absent: InstanceRange): Promise<Holding> {
     const { id, store } = this.#group;
-    const lacks = rangeAt(without([absent], [...this.#undecided, ...this.#openVote]), from);
+    const lacks = rangeAt(without([absent], [...this.#undecided, ...this.#openVote, ...this.#arriving]), from);
     if (lacks !== undefined) return { ...UNKNOWN, lacks };
     const records = await store.read(id, from, 1, 1);
     const votes = records.length === 0 ? [] : entriesOf(records, id, from);
@@ -195,6 +202,7 @@ export class StoredLog {
     const { ranges } = this;
     if (rangeAt(this.#filling, instance) !== undefined) return null;
     if (rangeAt(ranges, instance) !== undefined) return rangeAt(this.#holes, instance);
+    if (rangeAt(this.#arriving, instance) !== undefined) return null;
     const next = ranges.find(({ first }) => instance < first);
     // A node that has lost its checkpoint must replay its log before it can read it.
     if (next === undefined) return instance < this.#chosenEnd ? null : { first: this.#chosenEnd, end: END_OF_LOG };
@@ -216,7 +224,7 @@ export class StoredLog {
     const log = { first: this.#group.logCache.storeStart, end: this.#chosenEnd };
     const vote = clipRanges(this.#openVote, { first: log.first, end: instance });
     this.#chosen = [...clipRanges(this.#chosen, { first: 0, end: log.first }), log];
-    this.#cut(END_OF_LOG);
+    this.#cuts++;
     const marks = this.#mark(this.#holes, unionOf(this.#undecided, vote));
     this.#detaching = this.#flush([{ type: 'begin', instance, detachesBefore: log.end + vote.length }, ...marks]);
     return this.#detaching;
@@ -227,7 +235,8 @@ export class StoredLog {
     const { id, logCache, store } = this.#group;
     logCache.beginsAt(before);
     this.#chosen = clipRanges(this.#chosen, { first: before, end: END_OF_LOG });
-    this.#cut(before);
+    this.#arriving = clipRanges(this.#arriving, { first: before, end: END_OF_LOG });
+    this.#cuts++;
     this.#trims++;
     try {
       await this.#extending;
@@ -237,11 +246,6 @@ export class StoredLog {
     }
   }
 
-  #cut(instance: InstanceId): void {
-    this.#cuts++;
-    this.#cutAt = Math.max(this.#cutAt, instance);
-  }
-
   /**
    * Makes the log begin at `range.first` instead of `range.end`. Each instance in between must be detached, or among the entries or the
    * holes. Returns false without writing anything if `cuts` has changed, or a trim is running.
@@ -249,12 +253,16 @@ export class StoredLog {
   async extend(range: InstanceRange, entries: readonly Entry[], holes: Ranges, cuts: number): Promise<boolean> {
     const { logCache } = this.#group;
     if (cuts !== this.#cuts || this.#trims > 0) return false;
-    this.#cutAt = 0;
+    const detaching = this.#detaching;
+    this.#arriving = [range];
     const written = this.#write(entries, holes, { type: 'extend', instance: range.first, before: range.end });
     this.#extending = written;
     await written;
-    const start = Math.max(range.first, this.#cutAt);
-    if (start < logCache.logStart) logCache.extended(start);
+    const start = this.#arriving[0]?.first ?? END_OF_LOG;
+    // If a checkpoint was installed during the write, the new part is detached with the rest.
+    if (detaching !== this.#detaching) this.#chosen = unionOf(this.#chosen, this.#arriving);
+    else if (start < logCache.storeStart) logCache.extended(start);
+    this.#arriving = [];
     return true;
   }
 
@@ -267,8 +275,12 @@ export class StoredLog {
   learned(entries: readonly Entry[]): void {
     if (this.#holes.length + this.#undecided.length === 0) return;
     const learned = rangesOf(entries);
-    // If the flush fails, the store is opened and loaded again.
-    this.#flush(this.#mark(without(this.#holes, learned), without(this.#undecided, learned))).catch(() => undefined);
+    this.#markInBackground(without(this.#holes, learned), without(this.#undecided, learned));
+  }
+
+  /** If the flush fails, the store is opened and loaded again, so no caller needs the error. */
+  #markInBackground(holes: Ranges, undecided: Ranges): void {
+    this.#flush(this.#mark(holes, undecided)).catch(() => undefined);
   }
 
   async #write(entries: readonly Entry[], holes: Ranges, ...others: StoreWrite[]): Promise<void> {

@@ -1,5 +1,6 @@
 // Deletes the oldest records of a group's log. This is the only place that does, whether they have expired, were left behind by an
-// installed checkpoint, or must make way on a full disk. bounds.ts says how far it may go, and this class only decides when.
+// installed checkpoint, or must make way on a full disk. bounds.ts says how far it may go. This class decides when, and asks the other
+// members before it evicts values.
 import type { InstanceId } from '../../../core/ids.js';
 import { retentionAdvice } from '../../../state/retention-advice.js';
 import type { LogUse, StoreUser } from '../../loop/store-capacity.js';
