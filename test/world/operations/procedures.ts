@@ -12,6 +12,8 @@ const HAS_MOVED = 'a removed server exits with 0 once its groups have moved';
 const DAY_MS = 86_400_000;
 /** A change of members is answered within its timeout, even if the values are still being copied. */
 const TIMEOUTS_MS = [400, 400, 10_000];
+/** The other servers notice a power cut within this time. */
+const NOTICED_MS = 3000;
 const BACKUP_AGES_DAYS = [1, 6, 30, 400, 3650];
 
 interface Context {
@@ -141,6 +143,7 @@ async function move({ operator, site, values, troubles }: Context): Promise<void
   if (isDown) {
     await pause(BREAK_MS);
     await operator.crash(left);
+    await pause(NOTICED_MS);
   }
   await moveTo(away);
   operator.start(left);
