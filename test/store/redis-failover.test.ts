@@ -107,6 +107,15 @@ test('redis: a store that was closed cleanly keeps its vote after a failover', a
   assert.deepEqual([await keepsVote(store), (await store.load('main')).last?.instance], [true, 1]);
 });
 
+test('redis: a store that is closed right after a failover keeps its vote', async (t) => {
+  const redis = await replicated(t);
+  const store = await vote(redis, 0);
+  await redis.detach();
+  await redis.failOver();
+  await store.close();
+  assert.equal(await keepsVote(await redis.open()), true);
+});
+
 test('redis: a store that was not closed only keeps its vote in a service with a log of its own', async (t) => {
   for (const settings of [{}, OWN_LOG]) {
     const redis = await replicated(t, settings);

@@ -27,12 +27,12 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   ),
   ofFailover(
     'a store in doubt is marked as stopped cleanly',
-    { 'marks-need-trust': [' || this.#doubt !== null', ''] },
+    { 'marks-need-trust': [' && this.#doubt === null', ''] },
     'a clean stop does not hide an earlier failover',
   ),
   ofFailover(
     'a node that cannot wait for replicas marks its clean stop',
-    { 'marks-need-trust': ['!this.#mayMarkClosed || ', ''] },
+    { 'marks-need-trust': ['this.#mayMarkClosed && ', ''] },
     'a clean stop proves nothing if the node cannot wait for replicas',
   ),
   ofFailover(
