@@ -218,3 +218,23 @@ describe('a frame that is lost as a whole', () => {
     damaged.stop();
   });
 });
+
+test('the loss of the newest segment is noticed after a power cut, however few commits it had', async () => {
+  // One segment is started by the opening, and the next by a commit that doesn't fit into it.
+  for (let commits = 1; commits <= 5; commits++) {
+    const disk = new LossyDisk(() => 0);
+    for (const count of [0, commits]) {
+      const store = storeOn(disk);
+      await store.open();
+      for (let at = 0; at < count; at++) await store.commit(one('main', record(at, 'x'.repeat(20_000))));
+      if (count === 0) await store.close();
+    }
+    disk.stop();
+    const after = disk.restarted('lost');
+    const segments = (await after.list('')).filter((name) => name.endsWith('.segment')).sort();
+    await after.remove(segments.at(-1) ?? assert.fail());
+    const store = storeOn(after);
+    assert.match((await store.open()).notes.join(), /the end of the log is missing/, `${commits} commits`);
+    await store.close();
+  }
+});

@@ -27,9 +27,16 @@ export interface StoreUser {
 export class SimStore extends SegmentStore {
   /** How many trims have not reached the disk yet. */
   trims = 0;
+  readonly #disk: SimDisk;
 
   constructor(disk: SimDisk, user: StoreUser, plan: Plan, random: Random) {
     super(new ProcessDisk(disk, user, plan, random), simulatedOptions(user.clock, disk.identity));
+    this.#disk = disk;
+  }
+
+  override async commit(batch: readonly GroupWrites[]): Promise<void> {
+    await super.commit(batch);
+    this.#disk.isCommitting = false;
   }
 
   override async trim(group: GroupId, before: InstanceId): Promise<void> {
@@ -94,6 +101,7 @@ class ProcessDisk extends MemoryDisk {
   async #flush(write: () => Promise<void>, finish: () => void, batch: readonly GroupWrites[]): Promise<void> {
     const { saveMs, crashBeforeSave, crashAfterSave, saveFailsBefore, saveFailsAfter, namingFails } = this.#plan;
     const extra = batch.some(({ writes }) => writes.some(namesCheckpoint)) ? namingFails / 2 : 0;
+    this.#disk.isCommitting = true;
     const isAwaited = batch.some(({ writes }) => writes.some(({ type }) => type !== 'begin'));
     this.#user.onFlush(() => {
       finish();
