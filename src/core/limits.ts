@@ -18,7 +18,7 @@ export const RESEND_MS_MAX = 2000;
 
 /**
  * The pause after a failed ballot is random between BACKOFF_MS_MIN and BACKOFF_MS_MAX. The upper bound doubles with each
- * failure in a row, up to BACKOFF_MS_LIMIT.
+ * failure in a row, up to BACKOFF_MS_LIMIT. Both grow with the size of the value.
  */
 export const BACKOFF_MS_MIN = 10;
 export const BACKOFF_MS_MAX = 40;

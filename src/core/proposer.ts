@@ -15,6 +15,8 @@ import type { Value } from './value.js';
 
 /** Large values are resent later, because a copy that is sent while the first is on its way delays both. */
 const RESEND_BYTES_PER_MS = 4000;
+/** The pause after a rejection can grow until a rival has time to move a value at this speed. */
+const SLOWEST_BYTES_PER_MS = 10;
 
 /** The part of the replica that the proposer uses. */
 export interface ProposerContext {
@@ -189,10 +191,17 @@ export class Proposer {
     this.#own = null;
   }
 
-  /** Must outgrow the time that messages take, or rivals preempt each other forever. */
+  /**
+   * Must outgrow the time that a rival needs for both phases, or they preempt each other forever. On a slow link that time depends on
+   * the size of the value, which travels in a `promised` and again in an `accept`. A long pause costs little, because it ends when the
+   * rival closes the instance.
+   */
   #pauseMs(): Millis {
-    const longest = Math.min(BACKOFF_MS_MAX * 2 ** this.#rejections++, BACKOFF_MS_LIMIT);
-    return this.#context.random.between(BACKOFF_MS_MIN, longest);
+    const { acceptor, random } = this.#context;
+    const bytes = Math.max(this.#own?.bytes.length ?? 0, acceptor.vote?.value.bytes.length ?? 0);
+    const first = BACKOFF_MS_MAX + Math.floor(bytes / RESEND_BYTES_PER_MS);
+    const limit = BACKOFF_MS_LIMIT + Math.floor(bytes / SLOWEST_BYTES_PER_MS);
+    return random.between(BACKOFF_MS_MIN, Math.min(first * 2 ** this.#rejections++, limit));
   }
 
   #begin(value: Value, now: Millis, out: Effects): void {

@@ -8,8 +8,8 @@ import { BLOCK_MS_MAX } from '../../limits.js';
 import { BLOCK_BYTES } from '../../log-store.js';
 import type { Block, CheckpointLabel, CheckpointOffer } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
-import type { Pings } from '../kept-log/pings.js';
 import { blocksOf, type Checkpoint, isSame, newName } from '../log/checkpoint.js';
+import type { Pings } from '../peers/pings.js';
 
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'id' | 'loop' | 'store' | 'trace'> & { readonly pings: Pings };

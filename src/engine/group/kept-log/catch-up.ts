@@ -5,13 +5,13 @@ import { TEACH_BYTES_MAX, TEACH_ENTRIES_MAX } from '../../../core/limits.js';
 import type { TaughtEntry } from '../../../core/message.js';
 import { GROUPS, SETTINGS } from '../../../state/format/batch.js';
 import type { Command } from '../../../state/format/command.js';
-import { REPLAY_BYTES_MAX, REPLAY_INSTANCES_MAX } from '../../limits.js';
+import { LARGE_BYTES, REPLAY_BYTES_MAX, REPLAY_INSTANCES_MAX } from '../../limits.js';
 import type { InstanceRange } from '../../log-store.js';
 import type { CheckpointLabel, Recovery } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
 import { ANNOUNCED_VARIABLE } from '../peers/announced-recovery.js';
+import type { Pings } from '../peers/pings.js';
 import type { KeptLog } from './kept-log.js';
-import type { Pings } from './pings.js';
 
 /** What this component uses. */
 type Uses = Pick<
@@ -23,8 +23,6 @@ type Uses = Pick<
 
 /** A checkpoint only replaces a log that is this many times its size. */
 const SHORTER_FACTOR = 4;
-/** Sending a smaller page twice costs little more than preventing that. */
-const LARGE_BYTES = 8 * 1024;
 
 interface CheckpointSource {
   /** The preferred one first. */

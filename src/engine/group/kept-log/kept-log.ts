@@ -9,7 +9,6 @@
 //   copy-tracker.ts   what the other members have
 //   backfill.ts       copies the older entries that this node lacks, with read-ahead.ts and log-fetcher.ts
 //   catch-up.ts       sends the newest entries to a member that lags, which waits for them in awaited-page.ts
-//   pings.ts          tells a slow link from a lost page
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';

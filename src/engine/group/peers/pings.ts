@@ -1,5 +1,5 @@
 // Tells a slow link from a lost message. A link keeps the order of messages, so when a ping is answered, everything that was on its way
-// before has arrived or was dropped. Nodes wait for that before they ask for a page again, or send it again.
+// before has arrived or was dropped. Nodes wait for that before they ask for a large message again, or send it again.
 import type { NodeId } from '../../../core/ids.js';
 import { TRANSFER_SILENCE_MS_MAX } from '../../limits.js';
 import type { Pong } from '../../messages.js';
