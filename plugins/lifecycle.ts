@@ -76,7 +76,7 @@ export default fp(
       const handoverMs = app.pool === undefined ? HANDOVER_MS_MAX : POOL_HANDOVER_MS;
       const hasLeft = await app.node.leave(handoverMs);
       await app.node.drain(DRAIN_MS_MAX, hasLeft ? handoverMs : 0);
-      if (app.pool === undefined) lastCopy = app.node.lastCopy;
+      if (app.pool === undefined) lastCopy = app.node.checkLastCopy();
       if (lastCopy !== null) app.log.error({ note: 'last-copy', detail: lastCopy }, 'last-copy');
       lifecycle.wakeAll();
       if (hasClients) await pause(LINGER_MS);

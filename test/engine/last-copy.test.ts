@@ -254,13 +254,13 @@ function stop(cluster: Cluster, id: NodeId) {
     .leave(60_000)
     .then((hasLeft) => node.drain(1000, hasLeft ? 60_000 : 0))
     .then(() => {
-      result.lastCopy = node.lastCopy;
+      result.lastCopy = node.checkLastCopy();
     });
   return result;
 }
 
-/** Returns a cluster in which s was removed, and is still sending the only copy of a group. */
-async function withRemovedServer(isLost = hasEntries) {
+/** Returns a cluster in which the server s has the only copy of a group. */
+async function withServer() {
   const cluster = await Cluster.start({ nodes: ['a'], leaseMs: 1000 });
   await cluster.join('s', true);
   await cluster.until('s is ready', () => isReady(cluster, 's'));
@@ -271,6 +271,12 @@ async function withRemovedServer(isLost = hasEntries) {
   for (let value = 0; value < 120; value++)
     await cluster.result(proposals.submit({ machine: 'log', ...jsonDraft(value) }));
   await cluster.result(checkpoints.take());
+  return cluster;
+}
+
+/** Returns a cluster in which s was removed, and is still sending the only copy of a group. */
+async function withRemovedServer(isLost = hasEntries) {
+  const cluster = await withServer();
   cluster.isLost = isLost;
   await cluster.result(cluster.group('a').members.remove('s'));
   await cluster.run(3000);
@@ -312,6 +318,34 @@ test('a removed server that has not opened its groups since a restart does not l
   const stopped = stop(cluster, 's');
   await cluster.run(130_000);
   assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+});
+
+test('a server that was removed just before its links broke waits for them, and hands its group over', async () => {
+  const cluster = await withServer();
+  cluster.isLost = ({ to }) => to === 's';
+  await cluster.result(cluster.group('a').members.remove('s', { timeoutMs: 400 }));
+  cluster.kill('a');
+  const stopped = stop(cluster, 's');
+  await cluster.run(2000);
+  assert.deepEqual(stopped, {});
+  cluster.isLost = () => false;
+  await cluster.startNode('a');
+  await cluster.run(30_000);
+  assert.deepEqual(stopped, { lastCopy: null });
+  assert.equal(cluster.node('a').main.tracker.current.members.length, 1);
+});
+
+test('a server with groups stops promptly if the others have stopped, or have been down for a while', async () => {
+  for (const how of ['stopped', 'crashed']) {
+    const cluster = await withServer();
+    if (how === 'stopped') cluster.node('a').main.shutdown.leave(false);
+    await cluster.run(1);
+    cluster.kill('a');
+    await cluster.run(how === 'stopped' ? 0 : 6000);
+    const stopped = stop(cluster, 's');
+    await cluster.run(1500);
+    assert.deepEqual(stopped, { lastCopy: null }, how);
+  }
 });
 
 test('servers that were replaced together do not rely on each other when the new ones are cut off', async () => {
