@@ -1,9 +1,9 @@
 // Mistakes that lose or hide the last copy of a value around a checkpoint, a copy or a stop, or leave known damage unrepaired.
-import { instead, type Mutant, mutant, never, scripted, skip } from './mutant.js';
+import { always, instead, type Mutant, mutant, never, scripted, skip } from './mutant.js';
 
 export const LAST_COPY_MUTANTS: readonly Mutant[] = [
   mutant(
-    'a copy passes whatever no member has sent',
+    'a copy skips instances that no member has answered for',
     { 'silence-makes-no-hole': ['found.isLost', 'true'] },
     'holes-are-exact',
     'interrupted-copies',
@@ -78,6 +78,12 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     { 'unopened-groups-might-have-values': never },
     'test/engine/last-copy.test.ts',
     'a removed server that has not opened its groups since a restart does not leave',
+  ),
+  scripted(
+    'a server leaves before it could hear of its removal',
+    { 'stops-wait-for-links': always },
+    'test/engine/last-copy.test.ts',
+    'a server that was removed just before its links broke waits for them, and hands its group over',
   ),
   scripted(
     'replaced servers count each other as copies',

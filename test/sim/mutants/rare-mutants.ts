@@ -1,5 +1,5 @@
 // Mistakes that few seeds reach, so that each has a scripted test.
-import { after, always, instead, type Mutant, scripted, skip, withoutLast } from './mutant.js';
+import { after, always, instead, type Mutant, never, scripted, skip, withoutLast } from './mutant.js';
 
 export const RARE_MUTANTS: readonly Mutant[] = [
   // With five nodes, another value may have been chosen at this instance in the meantime.
@@ -498,5 +498,23 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     { 'trim-outlives-a-copy': skip },
     'test/engine/kept-values.test.ts',
     'a copied page does not bring back the entries that were trimmed during the write',
+  ),
+  scripted(
+    'large values are repeated while a copy is on its way',
+    { 'repeats-wait-for-the-link': always },
+    'test/engine/slow-links.test.ts',
+    'a value is not sent again while it is still on its way',
+  ),
+  scripted(
+    'large values are never repeated',
+    { 'lost-copies-are-repeated': never },
+    'test/engine/slow-links.test.ts',
+    'a large value that was lost is sent again',
+  ),
+  scripted(
+    'the pause after a rejection is too short for a large value',
+    { 'pause-outgrows-the-value': instead('0') },
+    'test/engine/slow-links.test.ts',
+    'two proposers of large values both finish, and neither repeats its vote in a promise',
   ),
 ];
