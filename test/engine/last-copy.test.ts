@@ -140,6 +140,15 @@ test('a vote that was not chosen is never read, even if its mark is damaged', as
   await mustBeLost(cluster, instance);
 });
 
+test('a vote that was not chosen is never read, even if the mark of its hole is damaged', async () => {
+  const { cluster, instance } = await withOutvotedVote();
+  await mustBeLost(cluster, instance);
+  assert.deepEqual(holesIn(cluster.disk('a').variables), [{ first: instance, end: instance + 1 }]);
+  cluster.kill('a');
+  await cluster.damageVariable('a', 'holes');
+  await mustBeLost(cluster, instance);
+});
+
 test('a value is not lost while its only holder stores it as chosen', async () => {
   const { cluster, value } = await withLastCopyInVote(0);
   for (const id of ['a', 'b']) await cluster.startNode(id);
@@ -171,6 +180,32 @@ test('a copy that is interrupted stays unfinished, and the node says so', async 
   cluster.isLost = () => false;
   await cluster.until('c is ready', () => isReady(cluster, 'c'));
   assert.ok(cluster.disk('c').record(missed));
+});
+
+test('entries that are being copied while a checkpoint is installed are not copied again', async () => {
+  const cluster = await Cluster.start();
+  cluster.isLost = ({ to }) => to === 'c';
+  const missed = (await post(cluster, 10)).at(-1) ?? 0;
+  await cluster.result(cluster.group('a').checkpoints.take());
+  const isWithheld = (sent: SentMessage) => sent.to === 'c' && (isFromLog(sent) || sent.message.type === 'accept');
+  cluster.isLost = isWithheld;
+  await install(cluster, 'c', 'a');
+  await post(cluster, 10);
+  await cluster.result(cluster.group('a').checkpoints.take());
+  const release = cluster.hangDisk('c');
+  cluster.isLost = (sent) => isWithheld(sent) && !hasEntries(sent);
+  cluster.sent.length = 0;
+  await cluster.until('the first entries arrive', () => cluster.sent.some(hasEntries));
+  await cluster.run(500);
+  cluster.isLost = isWithheld;
+  cluster.node('a').main.checkpoints.offer('c', 0);
+  await cluster.run(500);
+  release();
+  await cluster.until('c has the checkpoint', () => cluster.disk('c').checkpoint === cluster.disk('a').checkpoint);
+  await cluster.run(100);
+  assert.deepEqual(await valuesAt(cluster, 'c', missed), ['log']);
+  cluster.isLost = () => false;
+  await cluster.until('c has the whole log', () => cluster.disk('c').first === 0);
 });
 
 test('the hole of a deleted copy does not hide the values of the next one', async () => {
@@ -394,4 +429,17 @@ test('a whole cluster stops cleanly, even if one voter has handed its vote over 
   const last = stop(cluster, 'e');
   await cluster.run(3000);
   assert.deepEqual([first, last], [{ lastCopy: null }, { lastCopy: null }]);
+});
+
+test('a server that has handed its vote over needs no confirmation for what the others commit afterwards', async () => {
+  const { cluster } = await trimmed({ leaseMs: 1000 });
+  await cluster.join('d', true);
+  await cluster.until('d is ready', () => isReady(cluster, 'd'));
+  assert.equal(await cluster.result(cluster.node('a').leave(60_000)), true);
+  await post(cluster, 3, 'b');
+  await cluster.join('e');
+  await cluster.result(cluster.group('b').members.add({ id: 'e', url: 'http://e', role: 'observer' }));
+  await cluster.run(100);
+  for (const id of ['b', 'c', 'd']) cluster.kill(id);
+  assert.equal(cluster.node('a').checkLastCopy(), null);
 });

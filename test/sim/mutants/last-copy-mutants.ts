@@ -102,6 +102,12 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a whole cluster stops cleanly, even if one voter has handed its vote over first',
   ),
   scripted(
+    'a server waits for copies of instances that it never voted on',
+    { 'duty-ends-with-the-vote': ['stop.votedUntil ?? ', ''] },
+    'test/engine/last-copy.test.ts',
+    'a server that has handed its vote over needs no confirmation for what the others commit afterwards',
+  ),
+  scripted(
     'a checkpoint that could not be sent stays',
     { 'sent-checkpoints-are-replaced': skip },
     'test/engine/repairs.test.ts',
@@ -142,6 +148,18 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     { 'lost-marks-need-proof': never },
     'test/engine/last-copy.test.ts',
     'a vote that was not chosen is never read, even if its mark is damaged',
+  ),
+  scripted(
+    'a vote in a hole counts as chosen if the mark of the hole is damaged',
+    { 'passed-votes-are-holes': instead('this.#holes') },
+    'test/engine/last-copy.test.ts',
+    'a vote that was not chosen is never read, even if the mark of its hole is damaged',
+  ),
+  scripted(
+    'entries that are copied during an installation extend the new log',
+    { 'arrivals-are-detached': never },
+    'test/engine/last-copy.test.ts',
+    'entries that are being copied while a checkpoint is installed are not copied again',
   ),
   scripted(
     'instances before the first value become a hole',

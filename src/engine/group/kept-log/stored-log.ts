@@ -76,10 +76,12 @@ export class StoredLog {
     this.#undecided = undecidedIn(variables);
     this.#filling = [];
     this.#arriving = [];
-    // The damage might have been the variable, so each record that could be a vote needs proof.
+    // The damage might have been one of the variables. Each record that could be a vote then needs proof, and a vote that the log has
+    // passed without proof is in a hole.
     if (damage.some(({ hidesVote }) => hidesVote)) {
       const newest = detached.map(({ end }) => ({ first: end - 1, end }));
-      this.#markInBackground(this.#holes, unionOf(this.#undecided, newest));
+      const passed = clipRanges(this.#undecided, { first: firstKept, end: END_OF_LOG });
+      this.#markInBackground(unionOf(this.#holes, passed), unionOf(this.#undecided, newest));
     }
     const end = last === null ? firstKept : last.instance + Number(last.chosen);
     this.#chosen = [...without(detached, this.#undecided), { first: firstKept, end }];
