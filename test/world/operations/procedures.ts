@@ -169,6 +169,7 @@ async function loseDisk({ operator, site, troubles }: Context): Promise<void> {
   // A new disk has space.
   if (unlucky === troubles.behind) operator.freeDisks();
   await Promise.all([...lost.map((id) => operator.loseDisk(id)), ...down.map((id) => operator.crash(id))]);
+  for (const id of lost) site.unsetSoleMember(id);
   troubles.begin();
   troubles.startClients();
   for (const id of operator.shuffled([...lost, ...down])) {

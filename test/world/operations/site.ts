@@ -176,6 +176,13 @@ export class Site {
     simulation.nodes.replaceDisk(node);
   }
 
+  /** A server that has created the cluster alone would create another one on an empty disk. */
+  unsetSoleMember(id: string): void {
+    const node = this.operator.scene.cluster.node(id);
+    const { PAXMESH_MEMBERS: members, ...settings } = node.settings;
+    if (members?.includes(',') === false) node.settings = settings;
+  }
+
   /** Prepares a new cluster while all servers are stopped. Only `first` keeps its disk, and it gets two other members. */
   async keepOnly(first: string): Promise<void> {
     const { cluster, simulation } = this.operator.scene;
