@@ -383,6 +383,22 @@ test('a server with groups stops promptly if the others have stopped, or have be
   }
 });
 
+test('a removed server stays until it is off the list if the log has a hole', async () => {
+  const { cluster, first } = await trimmed({ leaseMs: 1000 });
+  await damage(cluster, cluster.ids, first + 5);
+  await assert.rejects(valuesAt(cluster, 'a', first + 5), { code: 'instance-lost' });
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  const roleOfC = () => cluster.node('a').main.tracker.current.members.find(({ id }) => id === 'c')?.role;
+  cluster.isLost = ({ from, message }) => from === 'c' && message.type === 'stored-report' && roleOfC() !== 'voter';
+  await cluster.result(cluster.group('a').members.remove('c'));
+  const stopped = stop(cluster, 'c');
+  await cluster.run(5000);
+  assert.deepEqual([stopped, roleOfC()], [{}, 'observer']);
+  cluster.isLost = () => false;
+  await cluster.run(10_000);
+  assert.deepEqual([stopped, roleOfC()], [{ lastCopy: null }, undefined]);
+});
+
 test('servers that were replaced together do not rely on each other when the new ones are cut off', async () => {
   const { cluster } = await trimmed({ leaseMs: 1000 });
   cluster.isLost = hasEntries;

@@ -108,6 +108,12 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a server that has handed its vote over needs no confirmation for what the others commit afterwards',
   ),
   scripted(
+    'a removed server leaves before the master knows that it cannot fill a hole',
+    { 'holes-keep-removed-servers': instead('false') },
+    'test/engine/last-copy.test.ts',
+    'a removed server stays until it is off the list if the log has a hole',
+  ),
+  scripted(
     'a checkpoint that could not be sent stays',
     { 'sent-checkpoints-are-replaced': skip },
     'test/engine/repairs.test.ts',

@@ -246,11 +246,16 @@ export class CopyTracker {
   /**
    * Returns whether this node can stop without leaving fewer copies than a majority. A voter that stops is expected back, but any other
    * member may have handed its vote over. Waiting for a majority is pointless without a quorum, so only `lastCopy` matters then.
+   *
+   * If the log has a hole, a removed member also waits until it's off the list. The master can't remove a member that's down then, because
+   * it might be able to fill the hole.
    */
   mayStop(): boolean {
     const { self, tracker } = this.#group;
     const role = memberOf(tracker.current, self)?.role ?? 'voter';
-    return role === 'voter' || !tracker.hasQuorum() || this.canDoWithout(self);
+    if (role === 'voter' || !tracker.hasQuorum()) return true;
+    const hasHole = [...this.#reports.values()].some(({ lost }) => lost.length > 0);
+    return this.canDoWithout(self) && !(hasHole && this.#isRemoved(self));
   }
 
   /** Called at start. */
