@@ -28,8 +28,13 @@ interface Value {
   readonly isMarked: boolean;
 }
 
+interface ShownValue {
+  readonly machine: string;
+  readonly applied?: boolean;
+}
+
 interface Page {
-  readonly items: readonly { readonly instanceId: number; readonly values: readonly object[] }[];
+  readonly items: readonly { readonly instanceId: number; readonly values: readonly ShownValue[] }[];
   readonly next: number;
   readonly lastChosen: number;
 }
@@ -242,7 +247,8 @@ export class Values {
   }
 }
 
-/** Leaves out the commands that only change the state, because they don't have to be kept. */
+/** Leaves out the commands that only change the state, because they don't have to be kept, and those without effect, as a page does. */
 function textOf({ values }: Page['items'][number]): string {
-  return JSON.stringify(values.filter((value) => ['log', 'stream'].includes(Object(value).machine)));
+  const isKept = ({ machine, applied }: ShownValue) => ['log', 'stream'].includes(machine) && applied !== false;
+  return JSON.stringify(values.filter(isKept));
 }
