@@ -53,7 +53,12 @@ export class Trimmer implements StoreUser {
     const { keptLog, name, replicated } = this.#group;
     const logBytes = keptLog.storedBytesFrom(0);
     const keptBytes = replicated.settings.retention.trimming === 'paused' ? logBytes : keptLog.keptBytes;
-    return { group: name, logBytes, keptBytes, advice: (isOwn) => retentionAdvice(replicated, name, keptBytes, isOwn) };
+    const advice = (isOwn: boolean) => {
+      // A retention applies to all members, and this node might only have a small part of the log.
+      const groupBytes = replicated.metadata.marks.bytesFrom(keptLog.bounds.firstValue, 'diskBytes');
+      return retentionAdvice(replicated, name, groupBytes, isOwn);
+    };
+    return { group: name, logBytes, keptBytes, advice };
   }
 
   giveBack(): void {
