@@ -383,6 +383,38 @@ test('a server with groups stops promptly if the others have stopped, or have be
   }
 });
 
+test('a removed server does not leave while a group cannot move without its vote, even one without values', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  await cluster.result(cluster.node('a').groups.add('acme', { members: ['b', 'c'] }));
+  await cluster.run(1000);
+  cluster.isLost = ({ group, to }) => group !== 'main' && to === 'a';
+  await cluster.result(cluster.group('a').members.remove('c'));
+  await cluster.run(1000);
+  cluster.kill('a');
+  const stopped = stop(cluster, 'c');
+  await cluster.run(70_000);
+  assert.match(stopped.lastCopy ?? '', /no majority in group acme without this node's vote; keep the store/);
+});
+
+test('a server whose store is broken learns of its removal from the others', async () => {
+  const cluster = await withServer();
+  await cluster.stopStore('s');
+  await cluster.result(cluster.group('a').members.remove('s', { timeoutMs: 400 }));
+  const stopped = stop(cluster, 's');
+  await cluster.run(130_000);
+  assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+});
+
+test('a server counts as needed while it finds out whether it was removed', async () => {
+  const cluster = await withServer();
+  cluster.kill('a');
+  const stopped = stop(cluster, 's');
+  await cluster.run(3000);
+  assert.deepEqual([stopped, cluster.node('s').isNeeded], [{}, true]);
+  await cluster.run(4000);
+  assert.deepEqual([stopped, cluster.node('s').isNeeded], [{ lastCopy: null }, false]);
+});
+
 test('a removed server stays until it is off the list if the log has a hole', async () => {
   const { cluster, first } = await trimmed({ leaseMs: 1000 });
   await damage(cluster, cluster.ids, first + 5);
@@ -458,4 +490,22 @@ test('a server that has handed its vote over needs no confirmation for what the 
   await cluster.run(100);
   for (const id of ['b', 'c', 'd']) cluster.kill(id);
   assert.equal(cluster.node('a').checkLastCopy(), null);
+});
+
+test('a voter reports its values to the servers that are still stopping before it exits', async () => {
+  const { cluster } = await trimmed({ leaseMs: 1000 });
+  await cluster.join('d', true);
+  await cluster.until('d is ready', () => isReady(cluster, 'd'));
+  cluster.isLost = ({ to, message }) => to === 'a' && message.type === 'stored-report';
+  const first = stop(cluster, 'a');
+  await cluster.run(3000);
+  cluster.isLost = ({ from, message }) => from === 'a' && message.type === 'stored-request';
+  await cluster.run(100);
+  for (const id of ['b', 'c', 'd']) {
+    const stopped = stop(cluster, id);
+    await cluster.until(`${id} has stopped`, () => stopped.lastCopy === null);
+    cluster.kill(id);
+  }
+  await cluster.run(3000);
+  assert.deepEqual(first, { lastCopy: null });
 });

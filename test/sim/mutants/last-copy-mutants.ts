@@ -75,7 +75,7 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a removed server leaves without having opened its groups',
-    { 'unopened-groups-might-have-values': never },
+    { 'unopened-groups-might-have-values': instead('false') },
     'test/engine/last-copy.test.ts',
     'a removed server that has not opened its groups since a restart does not leave',
   ),
@@ -84,6 +84,24 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     { 'stops-wait-for-links': always },
     'test/engine/last-copy.test.ts',
     'a server that was removed just before its links broke waits for them, and hands its group over',
+  ),
+  scripted(
+    'a server only learns of its removal from its own log',
+    { 'peers-report-removals': never },
+    'test/engine/last-copy.test.ts',
+    'a server whose store is broken learns of its removal from the others',
+  ),
+  scripted(
+    'a removed server leaves with a vote that its group needs',
+    { 'moves-need-their-votes': always },
+    'test/engine/last-copy.test.ts',
+    'a removed server does not leave while a group cannot move without its vote, even one without values',
+  ),
+  scripted(
+    'a voter exits without a last report',
+    { 'voters-report-at-exit': skip },
+    'test/engine/last-copy.test.ts',
+    'a voter reports its values to the servers that are still stopping before it exits',
   ),
   scripted(
     'replaced servers count each other as copies',

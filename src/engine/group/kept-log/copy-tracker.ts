@@ -74,6 +74,8 @@ export class CopyTracker {
   readonly #startedAt: Millis;
   /** The last report of each other member. */
   readonly #reports = new Map<NodeId, StoredReport & { expiresAt: Millis }>();
+  /** The id of the last request of each connected member. */
+  readonly #requestIds = new Map<NodeId, number>();
   readonly #decisions = new Map<NodeId, Decision>();
   /** Members whose logs differ from this node's, so that their instances aren't the same ones. */
   readonly #diverged = new Set<NodeId>();
@@ -105,12 +107,14 @@ export class CopyTracker {
 
   disconnected(peer: NodeId): void {
     this.#diverged.delete(peer);
+    this.#requestIds.delete(peer);
     const report = this.#reports.get(peer);
     if (report !== undefined) report.expiresAt = 0;
   }
 
   asked(peer: NodeId, { id, found }: StoredRequest): void {
     const { backfill, health, loop, self } = this.#group;
+    this.#requestIds.set(peer, id);
     if (loop.replica === null || health.isCorrupt) return;
     if (found.length > 0) backfill.retry();
     const report = this.#own;
@@ -119,6 +123,12 @@ export class CopyTracker {
     loop.send(peer, { type: 'stored-report', id, ...report });
     // It may have opened the group after this node asked.
     if (!this.#reports.has(peer)) this.connected(peer);
+  }
+
+  /** Answers the last request of a peer again, with what this node has now. */
+  reportAgain(peer: NodeId): void {
+    const id = this.#requestIds.get(peer);
+    if (id !== undefined) this.asked(peer, { type: 'stored-request', id, found: [] });
   }
 
   reported(peer: NodeId, report: StoredReport): void {
