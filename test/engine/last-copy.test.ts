@@ -496,11 +496,13 @@ test('a voter reports its values to the servers that are still stopping before i
   const { cluster } = await trimmed({ leaseMs: 1000 });
   await cluster.join('d', true);
   await cluster.until('d is ready', () => isReady(cluster, 'd'));
+  await cluster.result(cluster.group('b').master.transfer('b'));
   cluster.isLost = ({ to, message }) => to === 'a' && message.type === 'stored-report';
   const first = stop(cluster, 'a');
   await cluster.run(3000);
   cluster.isLost = ({ from, message }) => from === 'a' && message.type === 'stored-request';
   await cluster.run(100);
+  assert.deepEqual(first, {});
   for (const id of ['b', 'c', 'd']) {
     const stopped = stop(cluster, id);
     await cluster.until(`${id} has stopped`, () => stopped.lastCopy === null);

@@ -9,7 +9,7 @@ import { BLOCK_BYTES } from '../../log-store.js';
 import type { Block, CheckpointLabel, CheckpointOffer } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
 import { blocksOf, type Checkpoint, isSame, newName } from '../log/checkpoint.js';
-import type { Pings } from '../peers/pings.js';
+import type { Pings } from '../slow-links/pings.js';
 
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'id' | 'loop' | 'store' | 'trace'> & { readonly pings: Pings };

@@ -10,7 +10,7 @@ import type { InstanceRange } from '../../log-store.js';
 import type { CheckpointLabel, Recovery } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
 import { ANNOUNCED_VARIABLE } from '../peers/announced-recovery.js';
-import type { Pings } from '../peers/pings.js';
+import type { Pings } from '../slow-links/pings.js';
 import type { KeptLog } from './kept-log.js';
 
 /** What this component uses. */

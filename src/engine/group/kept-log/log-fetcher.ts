@@ -4,7 +4,7 @@ import { BLOCK_MS_MAX } from '../../limits.js';
 import type { LogReply } from '../../messages.js';
 import { poll } from '../../sleep.js';
 import type { GroupComponents } from '../group-components.js';
-import type { Pings } from '../peers/pings.js';
+import type { Pings } from '../slow-links/pings.js';
 
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'firstNumber' | 'loop' | 'self' | 'tracker'> & { readonly pings: Pings };
