@@ -97,9 +97,9 @@ export const REPLAY_BYTES_MAX = 64 * MEGABYTE;
  * trimming.
  */
 export const TRANSFER_SILENCE_MS_MAX = 30_000;
+export const TRANSFER_MS_MAX = 3_600_000;
 /** Sending a smaller message twice costs little more than preventing that. */
 export const LARGE_BYTES = 8 * 1024;
-export const TRANSFER_MS_MAX = 3_600_000;
 /** If a peer sends no block of its checkpoint for this long, another peer is asked. */
 export const BLOCK_MS_MAX = 10_000;
 /** How long all nodes have a new version of a machine before the log switches to it, so that a deploy can be taken back. */
