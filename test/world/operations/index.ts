@@ -8,6 +8,7 @@
 //
 // The operator only does what docs/operations says, and trusts what it says to trust: status, /readyz and the exit code 0. No step
 // destroys more than the cluster promises to survive, so every acknowledged value must stay. values.ts has the rules.
+import { GONE_MS } from '../../../src/engine/limits.js';
 import { MAIN } from '../../../src/state/system/groups.js';
 import { trimLog } from '../kept-values.js';
 import { Operator } from '../operator.js';
@@ -67,9 +68,14 @@ export async function runOperations(
 async function prepare(site: Site, values: Values): Promise<void> {
   const { operator } = site;
   const { simulation } = operator.scene;
-  if (!operator.oneIn(4)) {
+  const prefersCheckpoints = !operator.oneIn(4);
+  if (prefersCheckpoints) {
     operator.tell(`a server that lacks ${REPLAY_BYTES_MAX} bytes gets a checkpoint first`);
     simulation.nodes.replayBytesMax = REPLAY_BYTES_MAX;
+  }
+  // Some workloads shorten this. A server that's only down for one lease would then be removed, as if it had been for ten minutes.
+  if (prefersCheckpoints || simulation.nodes.goneMs !== GONE_MS) {
+    simulation.nodes.goneMs = GONE_MS;
     await site.restartAll();
     await site.untilStatusSucceeds();
   }
