@@ -318,16 +318,21 @@ async function withRemovedServer(isLost = hasEntries) {
   return cluster;
 }
 
-async function mustWaitForLinks(cluster: Cluster): Promise<void> {
-  const stopped = stop(cluster, 's');
-  await cluster.run(1000);
-  cluster.kill('a');
-  await cluster.run(20_000);
+/** Checks that a stop is still waiting, and that it finishes cleanly once a is back. */
+async function mustFinishWhenLinked(cluster: Cluster, stopped: ReturnType<typeof stop>): Promise<void> {
   assert.deepEqual(stopped, {});
   cluster.isLost = () => false;
   await cluster.startNode('a');
   await cluster.run(30_000);
   assert.deepEqual(stopped, { lastCopy: null });
+}
+
+async function mustWaitForLinks(cluster: Cluster): Promise<void> {
+  const stopped = stop(cluster, 's');
+  await cluster.run(1000);
+  cluster.kill('a');
+  await cluster.run(20_000);
+  await mustFinishWhenLinked(cluster, stopped);
 }
 
 test('a removed server that loses its links after it has handed its vote over waits for them', async () => {
@@ -362,11 +367,7 @@ test('a server that was removed just before its links broke waits for them, and 
   cluster.kill('a');
   const stopped = stop(cluster, 's');
   await cluster.run(2000);
-  assert.deepEqual(stopped, {});
-  cluster.isLost = () => false;
-  await cluster.startNode('a');
-  await cluster.run(30_000);
-  assert.deepEqual(stopped, { lastCopy: null });
+  await mustFinishWhenLinked(cluster, stopped);
   assert.equal(cluster.node('a').main.tracker.current.members.length, 1);
 });
 

@@ -22,7 +22,7 @@ function submit(cluster: Cluster, id: NodeId) {
   return cluster.group(id).proposals.submit(value, { route: 'local', timeoutMs: 60_000 });
 }
 
-/** Returns the ballot of each large message of this type that a has sent to b. */
+/** Returns the instance and round of each large message of this type from a to b, including lost ones. */
 function copiesOf({ sent }: Cluster, type: 'accept' | 'promised'): readonly string[] {
   return sent.flatMap(({ from, to, message }) => {
     if (from !== 'a' || to !== 'b' || message.type !== type) return [];
