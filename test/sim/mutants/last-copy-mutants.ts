@@ -203,4 +203,16 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'test/engine/recovered-cluster.test.ts',
     'a founder with a new store still joins if it restarts before it was added',
   ),
+  scripted(
+    'a stop is cut short while the server finds out whether it was removed',
+    { 'checks-count-as-needed': instead('false') },
+    'test/engine/last-copy.test.ts',
+    'a server counts as needed while it finds out whether it was removed',
+  ),
+  scripted(
+    'a full node advises a retention that only fits its partial copy',
+    { 'advice-is-for-the-whole-log': ['groupBytes', 'keptBytes'] },
+    'test/engine/out-of-space.test.ts',
+    'a full server that has only a part of the log advises a retention that fits the whole log',
+  ),
 ];

@@ -517,4 +517,10 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/engine/slow-links.test.ts',
     'two proposers of large values both finish, and neither repeats its vote in a promise',
   ),
+  scripted(
+    'each repeated prepare is answered with another copy of the vote',
+    { 'promises-are-filtered': instead('undefined') },
+    'test/engine/slow-links.test.ts',
+    'two proposers of large values both finish, and neither repeats its vote in a promise',
+  ),
 ];

@@ -1,5 +1,5 @@
-// Mistakes in deciding whether a failover of Redis has lost writes. Their tests need redis-server.
-import { instead, type Mutant, never, type Planted, scripted } from './mutant.js';
+// Mistakes in deciding whether Redis has lost writes. Their tests need redis-server.
+import { instead, type Mutant, never, type Planted, scripted, skip } from './mutant.js';
 
 const ofFailover = (name: string, changes: Planted['changes'], test: string): Mutant =>
   scripted(name, changes, 'test/store/redis-failover.test.ts', `redis: ${test}`);
@@ -54,5 +54,11 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     'a takeover that was undone looks like one by another process',
     { 'undone-takeovers-are-losses': ['isUndone', 'false'] },
     'a node notices that its takeover was undone while its connection stayed open',
+  ),
+  scripted(
+    'a waiting write undoes a durable one',
+    { 'durable-writes-come-last': skip },
+    'test/store/redis-store.test.ts',
+    'redis: a write that waits for the next commit does not undo a later, durable one',
   ),
 ];
