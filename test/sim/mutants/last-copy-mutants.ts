@@ -192,6 +192,18 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'old changes of keys that left with the last member count as trimmed',
   ),
   scripted(
+    'instances that expired on the other members count as lost if the node has older ones',
+    { 'expired-elsewhere-is-trimmed': instead('first <= this.firstKept && this.firstKept < trimmedEnd') },
+    'test/engine/kept-values.test.ts',
+    'values that expired while a node was down are not reported as lost if the retention was raised afterwards',
+  ),
+  scripted(
+    'a copy keeps expired instances until the next entry',
+    { 'copies-are-trimmed': skip },
+    'test/engine/kept-values.test.ts',
+    'a node deletes the instances that expired while it copied them, even if no further entry arrives',
+  ),
+  scripted(
     'entries that were learned again stay in memory',
     { 'relearned-entries-are-stored': instead('this.#group.logCache.logStart') },
     'test/engine/repairs.test.ts',

@@ -31,6 +31,8 @@ interface Uses
   readonly keptLog: KeptLog;
   readonly progress: ProgressReports;
   readonly storedLog: StoredLog;
+  /** Called after each attempt. What it stored may have expired in the meantime, or it may have learned that older instances have. */
+  considerTrim(): void;
 }
 
 /** Pause after an attempt that copied nothing. Doubles up to the maximum, which is longer if only holes are left, or a member is down. */
@@ -107,7 +109,7 @@ export class Backfill {
   }
 
   async #copy(): Promise<void> {
-    const { clock, fatal, keptLog, trace } = this.#group;
+    const { clock, considerTrim, fatal, keptLog, trace } = this.#group;
     const source = new ReadAhead(async (from, limit) => {
       const found = await keptLog.find(from, limit, TEACH_BYTES_MAX);
       return 'isLost' in found ? [] : found;
@@ -119,6 +121,7 @@ export class Backfill {
         if (!this.#isClosed) trace({ name: 'fetch-failed', level: 'warn', fields: { reason: String(error) } });
         return false;
       });
+      considerTrim();
       if (hasAdvanced) this.#pauseMs = RETRY_MS;
       else if (!this.#isDone) await this.#pause();
     }

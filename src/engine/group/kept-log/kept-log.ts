@@ -231,10 +231,11 @@ export class KeptLog {
     const haveAllAnswered = own.lacks !== null && logFetcher.members.every((id) => lacking.has(id));
     const areMembersCurrent = logFetcher.wouldKnowOfChange && logFetcher.areUnchangedSince(membersSince);
     const isLost = haveAllAnswered && areMembersCurrent && chosen !== null;
-    // The oldest instances count as trimmed instead of lost if they have expired on another member. So do those before the first value,
-    // because a member that leaves only waits for its values to be copied.
+    // Instances count as trimmed instead of lost if they have expired on another member. So do those before the first value, because a
+    // member that leaves only waits for its values to be copied. All older ones go with them, even if this node still has some: it only
+    // keeps those because the retention was raised after they had expired.
     const trimmedEnd = Math.min(end, Math.max(forgottenBefore, isLost ? this.bounds.firstValue : 0), logCache.logStart);
-    if (first <= this.firstKept && this.firstKept < trimmedEnd) this.forgetBelow(trimmedEnd);
+    if (Math.max(first, this.firstKept) < trimmedEnd) this.forgetBelow(trimmedEnd);
     return { first: Math.max(first, this.firstKept), end, isLost, isAnyDown };
   }
 
