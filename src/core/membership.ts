@@ -61,6 +61,11 @@ export function isLeaving(membership: Membership, node: NodeId): boolean {
   );
 }
 
+/** Like `isLeaving`, but already true while the replacement is still catching up. */
+export function isOutgoing(membership: Membership, node: NodeId): boolean {
+  return isLeaving(membership, node) || membership.members.some(({ replaces }) => replaces === node);
+}
+
 export function withoutLeaving(membership: Membership): Membership {
   return { ...membership, members: membership.members.filter(({ id }) => !isLeaving(membership, id)) };
 }

@@ -309,6 +309,17 @@ async function withServer() {
   return cluster;
 }
 
+/** Adds the group acme on these servers, and returns the instance of its first value. a is the master of `main` afterwards. */
+async function addGroupOn(cluster: Cluster, members: readonly [NodeId, ...NodeId[]]): Promise<InstanceId> {
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await cluster.result(cluster.node('a').groups.add('acme', { members }));
+  await cluster.run(2000);
+  const { proposals } = cluster.group(members[0], 'acme');
+  const { instanceId } = await cluster.result(proposals.submit({ machine: 'log', ...jsonDraft(1) }));
+  await cluster.run(1000);
+  return instanceId;
+}
+
 /** Returns a cluster in which s was removed, and is still sending the only copy of a group. */
 async function withRemovedServer(isLost = hasEntries) {
   const cluster = await withServer();
@@ -404,6 +415,115 @@ test('a server whose store is broken learns of its removal from the others', asy
   const stopped = stop(cluster, 's');
   await cluster.run(130_000);
   assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+});
+
+test('a removed voter whose store is broken also asks the others if it has waited for a standby in vain', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  await cluster.join('s', true);
+  await cluster.until('s is ready', () => isReady(cluster, 's'));
+  await addGroupOn(cluster, ['c']);
+  await cluster.stopStore('c');
+  await cluster.result(cluster.group('a').members.remove('c', { timeoutMs: 400 }));
+  const stopped = stop(cluster, 'c');
+  await cluster.run(130_000);
+  assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+});
+
+test('an observer whose store is broken learns of its removal from the others', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  await cluster.join('s');
+  await cluster.result(cluster.group('a').members.add({ id: 's', url: 'http://s', role: 'observer' }));
+  await addGroupOn(cluster, ['s']);
+  await cluster.stopStore('s');
+  await cluster.result(cluster.group('a').members.remove('s', { timeoutMs: 400 }));
+  const stopped = stop(cluster, 's');
+  await cluster.run(130_000);
+  assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+});
+
+/** Replaces c, which has the only copy of the old values of `main`, and tells it to stop. Returns why it's still running. */
+async function replaceLastCopy(breakSomething: (cluster: Cluster) => unknown): Promise<string> {
+  const { cluster } = await trimmed({ leaseMs: 1000 });
+  cluster.isLost = hasEntries;
+  for (const id of ['a', 'b']) await renew(cluster, id);
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await cluster.join('n');
+  await breakSomething(cluster);
+  await cluster.result(cluster.group('a').members.replace('c', { id: 'n', url: 'http://n' }));
+  const stopped = stop(cluster, 'c');
+  await cluster.run(30_000);
+  assert.deepEqual(stopped, {});
+  return cluster.node('c').checkLastCopy() ?? '';
+}
+
+test('a replaced server without placed groups learns that from the others, too', async () => {
+  assert.match(await replaceLastCopy((cluster) => cluster.stopStore('c')), /the values of group main/);
+});
+
+test('a replaced server that still votes does not leave with the last copy, although the others have a majority', async () => {
+  assert.match(await replaceLastCopy((cluster) => cluster.kill('n')), /instances \d+ to \d+ of group main/);
+});
+
+test('a server whose replacement is still catching up waits for it, and hands its group over', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  const instance = await addGroupOn(cluster, ['c']);
+  await cluster.join('n');
+  const release = cluster.hangDisk('n');
+  await cluster.result(cluster.group('a').members.replace('c', { id: 'n', url: 'http://n' }));
+  const stopped = stop(cluster, 'c');
+  await cluster.run(3000);
+  assert.deepEqual(stopped, {});
+  release();
+  await cluster.until('c has stopped', () => stopped.lastCopy === null);
+  cluster.kill('c');
+  const host = ['a', 'b', 'n'].find((id) => cluster.node(id).group('acme') !== undefined);
+  assert.ok(host);
+  assert.equal((await cluster.result(cluster.group(host, 'acme').log.instance(instance))).values.length, 1);
+});
+
+test('a removed server does not leave while its group only has a majority with it, because a voter is down', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  await cluster.join('s', true);
+  await cluster.until('s is ready', () => isReady(cluster, 's'));
+  await addGroupOn(cluster, ['s', 'a', 'b']);
+  cluster.kill('b');
+  cluster.isLost = ({ group, to }) => group !== 'main' && to === 'c';
+  await cluster.result(cluster.group('a').members.remove('s', { timeoutMs: 400 }));
+  const stopped = stop(cluster, 's');
+  await cluster.run(5000);
+  assert.deepEqual(stopped, {});
+  cluster.isLost = () => false;
+  await cluster.until('s has stopped', () => stopped.lastCopy === null);
+  cluster.kill('s');
+  await cluster.result(cluster.group('a', 'acme').proposals.submit({ machine: 'log', ...jsonDraft(2) }));
+});
+
+test('a removed server stays until a majority knows that it has lost its vote, even if a voter is down', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  await cluster.join('s', true);
+  await cluster.until('s is ready', () => isReady(cluster, 's'));
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await cluster.result(cluster.node('a').groups.add('acme', { members: ['s', 'a', 'b'] }));
+  await cluster.run(2000);
+  cluster.kill('b');
+  const { tracker } = cluster.node('s').group('acme') ?? assert.fail();
+  const hasVote = () => tracker.current.members.some(({ id, role }) => id === 's' && role === 'voter');
+  cluster.isLost = ({ group }) => group !== 'main' && !hasVote();
+  await cluster.result(cluster.group('a').members.remove('s', { timeoutMs: 100 }));
+  const stopped = stop(cluster, 's');
+  await cluster.run(10_000);
+  assert.deepEqual([stopped, hasVote()], [{}, false]);
+  cluster.isLost = () => false;
+  await cluster.until('s has stopped', () => stopped.lastCopy === null);
+});
+
+test('a server is not needed while it only waits for members that cannot commit', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  await addGroupOn(cluster, ['a']);
+  for (const id of ['b', 'c']) cluster.hangDisk(id);
+  stop(cluster, 'a');
+  await cluster.run(3000);
+  assert.equal(cluster.node('a').isNeeded, false);
 });
 
 test('a server counts as needed while it finds out whether it was removed', async () => {

@@ -45,6 +45,8 @@ export interface LogUse {
   readonly logBytes: number;
   /** The part from the first kept value on, or all of it while trimming is paused. */
   readonly keptBytes: number;
+  /** Whether following the advice would free space on this node. It deletes values on all members, so it must not be given in vain. */
+  readonly canShrink: boolean;
   /** Returns the commands that shorten this log: see retentionAdvice. */
   advice(isOwn: boolean): string;
 }
@@ -61,7 +63,7 @@ interface Measured {
   readonly uses: ReadonlyMap<StoreUser, LogUse>;
   readonly logBytes: number;
   readonly keptBytes: number;
-  /** The logs that keep most, the largest first. */
+  /** The largest logs that can shrink, the largest first. */
   readonly largest: readonly LogUse[];
 }
 
@@ -166,7 +168,7 @@ export class StoreCapacity {
       uses,
       logBytes: all.reduce((sum, { logBytes }) => sum + logBytes, 0),
       keptBytes: all.reduce((sum, { keptBytes }) => sum + keptBytes, 0),
-      largest: all.slice(0, NAMED_GROUPS_MAX).filter(({ keptBytes }) => keptBytes > 0),
+      largest: all.filter(({ canShrink }) => canShrink).slice(0, NAMED_GROUPS_MAX),
     };
     return this.#lastMeasured;
   }

@@ -1,5 +1,5 @@
 // Collects the status of all nodes over the mesh, so that any node can report it. Works while the store is down.
-import type { GroupId, Millis, NodeId } from '../../core/ids.js';
+import type { GroupId, InstanceId, Millis, NodeId } from '../../core/ids.js';
 import { MAIN } from '../../state/system/groups.js';
 import type { RoundLog } from '../group/log/round-log.js';
 import type { Members } from '../group/members.js';
@@ -56,6 +56,8 @@ export interface ClusterOptions {
   readonly ready: () => readonly ReadyCheck[];
   /** See NodeReport. */
   readonly unlinkedMs: (node: NodeId) => Millis;
+  /** See NodeReport. */
+  readonly outgoing: () => readonly NodeId[];
 }
 
 export class ClusterStatus {
@@ -128,6 +130,12 @@ export class ClusterStatus {
     return (await this.#ask<NodeReport>(node, group, null))?.group ?? null;
   }
 
+  /** Returns the instance of `main` that a peer has applied, if it lists this node as outgoing. Otherwise -1. */
+  async outgoingAt(peer: NodeId): Promise<InstanceId> {
+    const report = await this.#ask<NodeReport>(peer, MAIN, null);
+    return report?.outgoing.includes(this.#options.self) ? report.group.applied : -1;
+  }
+
   /** Returns the rounds that all nodes have recorded since the numbers in `after`, and updates `after`. */
   async rounds(name: GroupId, after: Map<NodeId, number>): Promise<readonly RoundView[]> {
     const group = this.#options.groups.get(name);
@@ -189,7 +197,7 @@ export class ClusterStatus {
     const group = this.#options.groups.get(id);
     if (group === undefined) return null;
     if (roundsAfter !== null) return group.rounds.read(roundsAfter);
-    const { version, protocol, clock, eventLoopDelayMs, memory, ready, unlinkedMs } = this.#options;
+    const { version, protocol, clock, eventLoopDelayMs, memory, outgoing, ready, unlinkedMs } = this.#options;
     return {
       version,
       protocol: protocol(),
@@ -197,6 +205,7 @@ export class ClusterStatus {
       eventLoopDelayMs: eventLoopDelayMs(),
       state: memory.stateSize,
       unlinkedMs: Object.fromEntries(group.members.list().members.map(({ id }) => [id, unlinkedMs(id)])),
+      outgoing: outgoing(),
       group: { ...group.status(), checks: [...group.ready(), ...(group.id === MAIN ? ready() : [])] },
     };
   }

@@ -68,10 +68,10 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a removed server that has to give up says what only its store has',
   ),
   scripted(
-    'a removed server leaves with the only vote of a group',
+    'a removed server that still votes leaves with the last copy',
     { 'removed-voters-keep-their-copy': [' && !mustHandOver', ''] },
     'test/engine/last-copy.test.ts',
-    'a removed server that loses its links while it still has the only vote waits for them',
+    'a replaced server that still votes does not leave with the last copy, although the others have a majority',
   ),
   scripted(
     'a removed server leaves without having opened its groups',
@@ -222,9 +222,39 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a server counts as needed while it finds out whether it was removed',
   ),
   scripted(
-    'a full node advises a retention that only fits its partial copy',
-    { 'advice-is-for-the-whole-log': ['groupBytes', 'keptBytes'] },
+    'a full node advises a shorter retention that frees none of its space',
+    { 'advice-must-help': instead('keptBytes > 0') },
     'test/engine/out-of-space.test.ts',
-    'a full server that has only a part of the log advises a retention that fits the whole log',
+    'a full server that has only the newest part of the log does not advise a shorter retention',
+  ),
+  scripted(
+    'a server gives up without asking whether it was removed',
+    { 'giving-up-asks-first': ['{', '{ return false;'] },
+    'test/engine/last-copy.test.ts',
+    'a removed voter whose store is broken also asks the others if it has waited for a standby in vain',
+  ),
+  scripted(
+    'a removed server that lags ignores the values of main',
+    { 'main-might-have-values': never },
+    'test/engine/last-copy.test.ts',
+    'a replaced server without placed groups learns that from the others, too',
+  ),
+  scripted(
+    'a removed server relies on a voter that is down',
+    { 'dead-voters-do-not-stay': instead('votersOf(current)') },
+    'test/engine/last-copy.test.ts',
+    'a removed server does not leave while its group only has a majority with it, because a voter is down',
+  ),
+  scripted(
+    'a removed server leaves before the others know that it has lost its vote',
+    { 'lost-votes-must-be-known': instead('false') },
+    'test/engine/last-copy.test.ts',
+    'a removed server stays until a majority knows that it has lost its vote, even if a voter is down',
+  ),
+  scripted(
+    'a server only counts as replaced once its replacement votes',
+    { 'replacements-count-at-once': instead('false') },
+    'test/engine/last-copy.test.ts',
+    'a server whose replacement is still catching up waits for it, and hands its group over',
   ),
 ];

@@ -2,7 +2,7 @@
 // still be copying. Evicting values, removing a member, stopping and readiness all depend on these reports. They're only sent when a
 // caller needs them, so callers must repeat a call that says no.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
-import { isLeaving, type Membership, memberOf, quorumOf, votersOf } from '../../../core/membership.js';
+import { isLeaving, isOutgoing, type Membership, memberOf, quorumOf, votersOf } from '../../../core/membership.js';
 import { clipRanges, type InstanceRange } from '../../log-store.js';
 import type { StoredReport, StoredRequest } from '../../messages.js';
 import { common, without } from '../../ranges.js';
@@ -186,7 +186,7 @@ export class CopyTracker {
   /** Whether the node is only still a member because its removal from the group or the cluster isn't finished. */
   #isRemoved(id: NodeId): boolean {
     const { placement, tracker } = this.#group;
-    if (isLeaving(tracker.current, id)) return true;
+    if (isOutgoing(tracker.current, id)) return true;
     return placement !== null && (placement.isLeavingCluster(id) || memberOf(placement.members(), id) === undefined);
   }
 

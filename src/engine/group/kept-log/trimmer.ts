@@ -52,13 +52,13 @@ export class Trimmer implements StoreUser {
   get use(): LogUse {
     const { keptLog, name, replicated } = this.#group;
     const logBytes = keptLog.storedBytesFrom(0);
-    const keptBytes = replicated.settings.retention.trimming === 'paused' ? logBytes : keptLog.keptBytes;
-    const advice = (isOwn: boolean) => {
-      // A retention applies to all members, and this node might only have a small part of the log.
-      const groupBytes = replicated.metadata.marks.bytesFrom(keptLog.bounds.firstValue, 'diskBytes');
-      return retentionAdvice(replicated, name, groupBytes, isOwn);
-    };
-    return { group: name, logBytes, keptBytes, advice };
+    const isPaused = replicated.settings.retention.trimming === 'paused';
+    const keptBytes = isPaused ? logBytes : keptLog.keptBytes;
+    // The advice halves the log of the group, of which this node might only have the newest part.
+    const groupBytes = replicated.metadata.marks.bytesFrom(keptLog.bounds.firstValue, 'diskBytes');
+    const canShrink = keptBytes > (isPaused ? 0 : groupBytes / 2);
+    const advice = (isOwn: boolean) => retentionAdvice(replicated, name, groupBytes, isOwn);
+    return { group: name, logBytes, keptBytes, canShrink, advice };
   }
 
   giveBack(): void {
