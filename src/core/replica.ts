@@ -385,8 +385,9 @@ export class Replica implements ProposerContext {
     this.#membership = membership;
     this.#proposer.checkpointInstalled(instance, out);
     this.#openNext(instance, checksum, now);
-    const peer = this.#lag.checkpointInstalled(this.#open, now);
-    if (peer !== null) this.#ask(peer, out);
+    // An offer of a checkpoint doesn't say where the sender's log ends, and in an idle group no later message does.
+    const ahead = this.#lag.checkpointInstalled(this.#open, now);
+    for (const peer of ahead === null ? this.#peers : [ahead]) this.#ask(peer, out);
   }
 
   // ------------------------------------------------------------------------------------------ from one instance to the next

@@ -16,6 +16,14 @@ test('the log continues after the checkpoint, with its members and its checksum'
   assert.deepEqual(out.chosen, []);
 });
 
+test('a node that knows of no longer log asks all peers for what follows the checkpoint', () => {
+  const out = new ReplicaHarness().step(CHECKPOINT);
+  assert.deepEqual(
+    out.after,
+    ['b', 'c'].map((to) => ({ to, message: { type: 'ask', open: 10 } })),
+  );
+});
+
 test('the promise stays, and the vote at the old instance is forgotten', () => {
   const node = new ReplicaHarness();
   node.deliver('b', { type: 'accept', instance: 0, ballot: ballot(5, 'b'), value: value('v'), checksum: 0 });
