@@ -492,6 +492,11 @@ test('a removed server does not leave while its group only has a majority with i
   const stopped = stop(cluster, 's');
   await cluster.run(5000);
   assert.deepEqual(stopped, {});
+  // The group has no quorum while a restarts, but s is needed again afterwards.
+  cluster.kill('a');
+  await cluster.run(8000);
+  assert.deepEqual(stopped, {});
+  await cluster.startNode('a');
   cluster.isLost = () => false;
   await cluster.until('s has stopped', () => stopped.lastCopy === null);
   cluster.kill('s');

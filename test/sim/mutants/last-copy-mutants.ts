@@ -252,6 +252,12 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a removed server stays until a majority knows that it has lost its vote, even if a voter is down',
   ),
   scripted(
+    'a node stays at the checkpoint that it has installed in an idle group',
+    { 'install-asks-for-the-rest': ['this.#peers', '[]'] },
+    'test/core/checkpoint.test.ts',
+    'a node that knows of no longer log asks all peers for what follows the checkpoint',
+  ),
+  scripted(
     'a server only counts as replaced once its replacement votes',
     { 'replacements-count-at-once': instead('false') },
     'test/engine/last-copy.test.ts',
