@@ -260,9 +260,12 @@ export class SimulatedSocket extends Duplex {
     return this.#unread > (bytesPerSecond * PIECE_MS) / 1000;
   }
 
-  /** Both ends know each other, so bytes can flow. */
+  /** Both ends know each other, so bytes can flow. A socket that was closed while it connected resets the other end instead. */
   meet(peer: SimulatedSocket): void {
-    if (this.destroyed) return;
+    if (this.destroyed) {
+      this.#reset(peer);
+      return;
+    }
     this.peer = peer;
     this.connecting = false;
     this.emit('connect');
