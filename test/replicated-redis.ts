@@ -60,6 +60,16 @@ export class ReplicatedRedis {
     await this.master.kill();
   }
 
+  /** Like `failOver`, but a client only finds out that its connection is dead when it sends something. */
+  async failOverSilently(): Promise<void> {
+    for (const [client, server] of this.#links) {
+      client.unpipe(server);
+      server.removeAllListeners('close').destroy();
+      client.once('data', () => client.destroy()).resume();
+    }
+    await this.failOver();
+  }
+
   /** Like `failOver`, but the clients keep their connections and their script. */
   async failOverBehindProxy(): Promise<void> {
     await this.replica.call('SCRIPT', 'LOAD', CHANGE);

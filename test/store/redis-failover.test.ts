@@ -116,6 +116,17 @@ test('redis: a store that is closed right after a failover keeps its vote', asyn
   assert.equal(await keepsVote(await redis.open()), true);
 });
 
+test('redis: a store keeps its vote if it only notices a failover while it closes', async (t) => {
+  const redis = await replicated(t);
+  const store = await vote(redis, 0);
+  // The store marks the end of its log after a second, and has nothing else to write then.
+  await pause(2500);
+  await redis.detach();
+  await redis.failOverSilently();
+  await store.close();
+  assert.equal(await keepsVote(await redis.open()), true);
+});
+
 test('redis: a store that was not closed only keeps its vote in a service with a log of its own', async (t) => {
   for (const settings of [{}, OWN_LOG]) {
     const redis = await replicated(t, settings);

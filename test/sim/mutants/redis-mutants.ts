@@ -56,6 +56,12 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     'a node notices that its takeover was undone while its connection stayed open',
   ),
   scripted(
+    'a store is not marked as closed if its connection turns out to be dead',
+    { 'marks-are-tried-again': instead('if (connection === null && this.#owner.canMarkClosed)') },
+    'test/store/redis-failover.test.ts',
+    'redis: a store keeps its vote if it only notices a failover while it closes',
+  ),
+  scripted(
     'a waiting write undoes a durable one',
     { 'durable-writes-come-last': skip },
     'test/store/redis-store.test.ts',
