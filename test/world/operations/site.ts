@@ -46,8 +46,15 @@ export class Site {
     const members = await site.#membersAtVoter();
     const staying = members.filter(({ id, role }) => role !== 'observer' && operator.running.includes(id));
     for (const id of site.ids) if (!staying.some((member) => member.id === id)) site.outside.add(id);
-    for (const { id } of members.filter((member) => !staying.includes(member)))
+    const leaving = members.filter((member) => !staying.includes(member)).map(({ id }) => id);
+    const running = leaving.filter((id) => operator.running.includes(id));
+    for (const id of leaving.filter((each) => !running.includes(each)))
       await site.insist(`DELETE /groups/main/members/${id}?force=true`, undefined, 404);
+    // Force would take away a vote or a last copy that these are still handing over.
+    for (const id of running) {
+      await site.insist(`DELETE /groups/main/members/${id}`, undefined, 404);
+      await site.untilMembers('main', `no member ${id}`, (all) => all.every((member) => member.id !== id));
+    }
     for (const id of site.outside) await site.discard(id);
     while (site.ids.length < SERVERS_MIN) await site.join();
     await site.untilStatusSucceeds();
