@@ -70,6 +70,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/engine/lease-keeper.test.ts',
     'with clocks that are 5 % wrong, the master stops before another node may begin',
   ),
+  scripted(
+    'a lease that has run out before its commit blocks the group',
+    { 'late-leases-are-released': never },
+    'test/engine/lease-keeper.test.ts',
+    'a lease that is committed after it has run out is not held, and is released at once',
+  ),
   // A master without a quorum queued a renewal every half second. When the quorum was back, the oldest counted.
   scripted(
     'lease proposals pile up',
