@@ -133,7 +133,7 @@ export class ClusterStatus {
   /** Returns the instance of `main` that a peer has applied, if it lists this node as outgoing. Otherwise -1. */
   async outgoingAt(peer: NodeId): Promise<InstanceId> {
     const report = await this.#ask<NodeReport>(peer, MAIN, null);
-    return report?.outgoing.includes(this.#options.self) ? report.group.applied : -1;
+    return report?.outgoing?.includes(this.#options.self) ? report.group.applied : -1;
   }
 
   /** Returns the rounds that all nodes have recorded since the numbers in `after`, and updates `after`. */
