@@ -408,25 +408,25 @@ test('a removed server does not leave while a group cannot move without its vote
   assert.match(stopped.lastCopy ?? '', /no majority in group acme without this node's vote; keep the store/);
 });
 
-test('a server whose store is broken learns of its removal from the others', async () => {
-  const cluster = await withServer();
-  await cluster.stopStore('s');
-  await cluster.result(cluster.group('a').members.remove('s', { timeoutMs: 400 }));
-  const stopped = stop(cluster, 's');
+/** Breaks the store of the server that has the only copy of acme, removes it, and checks that its stop ends with an error. */
+async function mustLearnOfRemoval(cluster: Cluster, id: NodeId): Promise<void> {
+  await cluster.stopStore(id);
+  await cluster.result(cluster.group('a').members.remove(id, { timeoutMs: 400 }));
+  const stopped = stop(cluster, id);
   await cluster.run(130_000);
   assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+}
+
+test('a server whose store is broken learns of its removal from the others', async () => {
+  await mustLearnOfRemoval(await withServer(), 's');
 });
 
-test('a removed voter whose store is broken also asks the others if it has waited for a standby in vain', async () => {
+test('a removed voter whose store is broken also asks the others if no standby takes its vote in time', async () => {
   const cluster = await Cluster.start({ leaseMs: 1000 });
   await cluster.join('s', true);
   await cluster.until('s is ready', () => isReady(cluster, 's'));
   await addGroupOn(cluster, ['c']);
-  await cluster.stopStore('c');
-  await cluster.result(cluster.group('a').members.remove('c', { timeoutMs: 400 }));
-  const stopped = stop(cluster, 'c');
-  await cluster.run(130_000);
-  assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+  await mustLearnOfRemoval(cluster, 'c');
 });
 
 test('an observer whose store is broken learns of its removal from the others', async () => {
@@ -434,11 +434,7 @@ test('an observer whose store is broken learns of its removal from the others', 
   await cluster.join('s');
   await cluster.result(cluster.group('a').members.add({ id: 's', url: 'http://s', role: 'observer' }));
   await addGroupOn(cluster, ['s']);
-  await cluster.stopStore('s');
-  await cluster.result(cluster.group('a').members.remove('s', { timeoutMs: 400 }));
-  const stopped = stop(cluster, 's');
-  await cluster.run(130_000);
-  assert.match(stopped.lastCopy ?? '', /the values of group acme/);
+  await mustLearnOfRemoval(cluster, 's');
 });
 
 /** Replaces c, which has the only copy of the old values of `main`, and tells it to stop. Returns why it's still running. */
@@ -522,13 +518,22 @@ test('a removed server stays until a majority knows that it has lost its vote, e
   await cluster.until('s has stopped', () => stopped.lastCopy === null);
 });
 
-test('a server is not needed while it only waits for members that cannot commit', async () => {
+test('a server is not needed while it only waits to confirm that its log is current', async () => {
   const cluster = await Cluster.start({ leaseMs: 1000 });
   await addGroupOn(cluster, ['a']);
-  for (const id of ['b', 'c']) cluster.hangDisk(id);
-  stop(cluster, 'a');
+  cluster.isLost = ({ message }) => message.type === 'read-index-reply';
+  const stopped = stop(cluster, 'a');
   await cluster.run(3000);
-  assert.equal(cluster.node('a').isNeeded, false);
+  assert.deepEqual([stopped, cluster.node('a').isNeeded], [{}, false]);
+});
+
+test('a member that hangs does not delay the stop of a server without placed groups', async () => {
+  const cluster = await Cluster.start({ nodes: ['a', 'b', 'c', 'd', 'e'] });
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  cluster.mute('e');
+  const stopped = stop(cluster, 'b');
+  await cluster.run(900);
+  assert.deepEqual(stopped, { lastCopy: null });
 });
 
 test('a server counts as needed while it finds out whether it was removed', async () => {

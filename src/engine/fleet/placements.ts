@@ -188,7 +188,7 @@ export class Placements {
       members: wanted,
       isPlaced: () => this.#find(id)?.places != null,
       isInCluster: (node) => memberOf(this.#main.tracker.current, node) !== undefined,
-      isLeavingCluster: (node) => isOutgoing(this.#main.tracker.current, node),
+      isOutgoing: (node) => isOutgoing(this.#main.tracker.current, node),
       addressOf: (node) => this.#addressOf(node),
       change: (before, after, context) =>
         this.#change(id, context, (group) => this.#changedBy(group, assignmentsOf(before), assignmentsOf(after))),

@@ -45,7 +45,7 @@ export interface LogUse {
   readonly logBytes: number;
   /** The part from the first kept value on, or all of it while trimming is paused. */
   readonly keptBytes: number;
-  /** Whether following the advice would free space on this node. It deletes values on all members, so it must not be given in vain. */
+  /** Whether following the advice would free space on this node. It deletes values on all members, so it is only given if it helps. */
   readonly canShrink: boolean;
   /** Returns the commands that shorten this log: see retentionAdvice. */
   advice(isOwn: boolean): string;

@@ -222,6 +222,18 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a server counts as needed while it finds out whether it was removed',
   ),
   scripted(
+    'a server counts as needed while it waits for members that cannot commit',
+    { 'catching-up-is-no-check': [/.*/, 'this.#checks++; $& this.#checks--;'] },
+    'test/engine/last-copy.test.ts',
+    'a server is not needed while it only waits to confirm that its log is current',
+  ),
+  scripted(
+    'a stop waits for the answer of every member although its own log is current',
+    { 'a-current-log-answers': skip },
+    'test/engine/last-copy.test.ts',
+    'a member that hangs does not delay the stop of a server without placed groups',
+  ),
+  scripted(
     'a full node advises a shorter retention that frees none of its space',
     { 'advice-must-help': instead('keptBytes > 0') },
     'test/engine/out-of-space.test.ts',
@@ -231,7 +243,7 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a server gives up without asking whether it was removed',
     { 'giving-up-asks-first': ['{', '{ return false;'] },
     'test/engine/last-copy.test.ts',
-    'a removed voter whose store is broken also asks the others if it has waited for a standby in vain',
+    'a removed voter whose store is broken also asks the others if no standby takes its vote in time',
   ),
   scripted(
     'a removed server that lags ignores the values of main',

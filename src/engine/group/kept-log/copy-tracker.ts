@@ -183,11 +183,11 @@ export class CopyTracker {
     return placement !== null && memberOf(placement.members(), id)?.role !== 'voter';
   }
 
-  /** Whether the node is only still a member because its removal from the group or the cluster isn't finished. */
-  #isRemoved(id: NodeId): boolean {
+  /** Whether the node is only still a member because its removal or replacement, in the group or the cluster, isn't finished. */
+  #isOutgoing(id: NodeId): boolean {
     const { placement, tracker } = this.#group;
     if (isOutgoing(tracker.current, id)) return true;
-    return placement !== null && (placement.isLeavingCluster(id) || memberOf(placement.members(), id) === undefined);
+    return placement !== null && (placement.isOutgoing(id) || memberOf(placement.members(), id) === undefined);
   }
 
   // ------------------------------------------------------------------------------------ readiness
@@ -265,7 +265,7 @@ export class CopyTracker {
     const role = memberOf(tracker.current, self)?.role ?? 'voter';
     if (role === 'voter' || !tracker.hasQuorum()) return true;
     const hasHole = [...this.#reports.values()].some(({ lost }) => lost.length > 0);
-    return this.canDoWithout(self) && !(hasHole && this.#isRemoved(self));
+    return this.canDoWithout(self) && !(hasHole && this.#isOutgoing(self));
   }
 
   /** Called at start. */
@@ -295,7 +295,7 @@ export class CopyTracker {
     const stop = this.#stop;
     // A removal only finishes when the others have the values, or by force.
     const isGone = role === undefined || placement?.isInCluster(self) === false;
-    const mustHandOver = this.#isRemoved(self) || (stop.hadVote && this.#isLosingVote(self));
+    const mustHandOver = this.#isOutgoing(self) || (stop.hadVote && this.#isLosingVote(self));
     const unconfirmed = isGone || (role === 'voter' && !mustHandOver) ? [] : this.#unconfirmed(stop);
     this.#recordHandover(mustHandOver && unconfirmed.length > 0);
     if (unconfirmed.length === 0) return unconfirmed;
@@ -309,7 +309,7 @@ export class CopyTracker {
     const { keptLog, logCache, self, storedLog, tracker } = this.#group;
     const { current } = tracker;
     const voters = votersOf(current).map(({ id }) => id);
-    const staying = voters.filter((id) => !this.#isLosingVote(id) && !this.#isRemoved(id));
+    const staying = voters.filter((id) => !this.#isLosingVote(id) && !this.#isOutgoing(id));
     // The other voters might be stopping, too, so they're asked right away.
     if (!voters.includes(self) && stop.votedUntil === null)
       Object.assign(stop, { votedUntil: current.version, askAt: 0 });
