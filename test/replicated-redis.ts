@@ -82,6 +82,27 @@ export class ReplicatedRedis {
     await this.master.kill();
   }
 
+  /** Resolves when Redis has answered the next request. The client only gets that answer if the returned function is called. */
+  withholdAnswer(): Promise<() => void> {
+    return new Promise((resolve) => {
+      for (const [client, server] of this.#links) {
+        server.unpipe(client);
+        server.resume().once('data', (answer) => {
+          server.pause();
+          resolve(() => {
+            client.write(answer);
+            server.pipe(client);
+          });
+        });
+      }
+    });
+  }
+
+  /** Closes the connections of all clients. */
+  disconnect(): void {
+    for (const client of this.#links.keys()) client.destroy();
+  }
+
   #forward(client: Socket): void {
     const server = connect({ port: this.#target.port, host: '127.0.0.1', noDelay: true });
     this.#links.set(client, server);

@@ -8,6 +8,7 @@ import { StoreFenced } from '../../src/engine/errors.js';
 import type { LogStore } from '../../src/engine/log-store.js';
 import { createStore, type StoreOptions } from '../../src/store/open-store.js';
 import { RedisDisk } from '../../src/store/redis/redis-disk.js';
+import { CHANGE } from '../../src/store/redis/store-owner.js';
 import { withFile } from '../../src/store/segments/disk.js';
 import { one, record } from '../../src/testing/conformance/log-store-world.js';
 import { ReplicatedRedis } from '../replicated-redis.js';
@@ -200,6 +201,57 @@ test('redis: a clean stop does not hide a failover between the last write and it
   await redis.failOverBehindProxy();
   await disk.unlock();
   assert.equal(await keepsVote(await redis.open()), false);
+});
+
+test('redis: a clean stop does not hide a lost write if the answer to its first attempt is lost', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  const disk = await redis.lock();
+  await redis.detach();
+  await disk.remove('lost');
+  await redis.failOverBehindProxy();
+  await Promise.all([redis.withholdAnswer().then(() => redis.disconnect()), disk.unlock()]);
+  assert.equal(await keepsVote(await redis.open()), false);
+});
+
+test('redis: a store keeps its vote if its clean stop is recorded twice, because the first answer was lost', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  const disk = await redis.lock();
+  await Promise.all([redis.withholdAnswer().then(() => redis.disconnect()), disk.unlock()]);
+  await redis.detach();
+  await redis.failOver();
+  assert.equal(await keepsVote(await redis.open()), true);
+});
+
+test('redis: a node notices a failover between two writes in flight, even if the second answer is lost', async (t) => {
+  const redis = await replicated(t);
+  const disk = await redis.lock();
+  await redis.detach();
+  const first = disk.remove('first');
+  const answerFirst = await redis.withholdAnswer();
+  await redis.failOverBehindProxy();
+  const second = assert.rejects(disk.remove('second'));
+  await redis.withholdAnswer();
+  answerFirst();
+  await first;
+  redis.disconnect();
+  await second;
+  assert.ok((await disk.lock()).some(({ losesWrites }) => losesWrites));
+});
+
+test('redis: a write is repeated if the previous one failed because Redis had forgotten the script', async (t) => {
+  const redis = await replicated(t);
+  const disk = await redis.lock();
+  await redis.master.call('SCRIPT', 'FLUSH');
+  const first = disk.remove('first');
+  const answerFirst = await redis.withholdAnswer();
+  // Another node that shares the server loads the script.
+  await redis.master.call('SCRIPT', 'LOAD', CHANGE);
+  const second = withFile(disk, 'second', 'write', (file) => file.write(Buffer.from('x'), 0));
+  answerFirst();
+  await Promise.all([first, second]);
+  assert.equal(await disk.size('second'), 1);
 });
 
 test('redis: a store does not open while a connected replica still shows its clean stop', async (t) => {

@@ -22,8 +22,18 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   ),
   ofFailover(
     'the mark of a clean stop is valid after a lost write',
-    { 'marks-have-the-count': instead('return String(owner);') },
-    'a clean stop does not hide a failover between the last write and itself',
+    { 'changes-follow-all-earlier-ones': instead('const changesMin = 0;') },
+    'a clean stop does not hide a lost write if the answer to its first attempt is lost',
+  ),
+  ofFailover(
+    'a change does not check that those in flight before it have arrived',
+    { 'changes-follow-all-earlier-ones': [' + this.#inFlight', ''] },
+    'a node notices a failover between two writes in flight, even if the second answer is lost',
+  ),
+  ofFailover(
+    'a change that Redis has skipped fails the store',
+    { 'skipped-changes-are-repeated': instead('false') },
+    'a write is repeated if the previous one failed because Redis had forgotten the script',
   ),
   ofFailover(
     'a store in doubt is marked as stopped cleanly',
