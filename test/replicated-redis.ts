@@ -10,10 +10,11 @@ import { RedisServer } from './redis-server.js';
 export class ReplicatedRedis {
   readonly master: RedisServer;
   readonly replica: RedisServer;
-  readonly #proxy = createServer({ noDelay: true }, (client) => this.#forward(client.on('error', () => {})));
+  readonly #proxy = createServer({ noDelay: true }, (client) => this.#accept(client));
   /** The proxy's connection to Redis for each of its clients. */
   readonly #links = new Map<Socket, Socket>();
   #target: RedisServer;
+  #trigger: RegExp | null = null;
 
   private constructor(master: RedisServer, replica: RedisServer) {
     this.master = master;
@@ -63,9 +64,8 @@ export class ReplicatedRedis {
   /** Like `failOver`, but a client only finds out that its connection is dead when it sends something. */
   async failOverSilently(): Promise<void> {
     for (const [client, server] of this.#links) {
-      client.unpipe(server);
       server.removeAllListeners('close').destroy();
-      client.once('data', () => client.destroy()).resume();
+      client.once('data', () => client.destroy());
     }
     await this.failOver();
   }
@@ -75,11 +75,15 @@ export class ReplicatedRedis {
     await this.replica.call('SCRIPT', 'LOAD', CHANGE);
     this.#target = this.replica;
     for (const [client, server] of [...this.#links]) {
-      client.unpipe(server);
       server.removeAllListeners('close').destroy();
       this.#forward(client);
     }
     await this.master.kill();
+  }
+
+  /** Calls `failOverBehindProxy` when a client sends a matching request, which then goes to the new master. */
+  failOverBefore(request: RegExp): void {
+    this.#trigger = request;
   }
 
   /** Resolves when Redis has answered the next request. The client only gets that answer if the returned function is called. */
@@ -87,13 +91,7 @@ export class ReplicatedRedis {
     return new Promise((resolve) => {
       for (const [client, server] of this.#links) {
         server.unpipe(client);
-        server.resume().once('data', (answer) => {
-          server.pause();
-          resolve(() => {
-            client.write(answer);
-            server.pipe(client);
-          });
-        });
+        server.resume().once('data', (answer) => resolve(() => client.write(answer)));
       }
     });
   }
@@ -101,6 +99,19 @@ export class ReplicatedRedis {
   /** Closes the connections of all clients. */
   disconnect(): void {
     for (const client of this.#links.keys()) client.destroy();
+  }
+
+  #accept(client: Socket): void {
+    this.#forward(client.on('error', () => {}));
+    client.on('data', async (request) => {
+      if (this.#trigger?.test(request.toString('latin1'))) {
+        this.#trigger = null;
+        client.pause();
+        await this.failOverBehindProxy();
+        client.resume();
+      }
+      this.#links.get(client)?.write(request);
+    });
   }
 
   #forward(client: Socket): void {
@@ -113,6 +124,6 @@ export class ReplicatedRedis {
       this.#links.delete(client);
       server.destroy();
     });
-    client.pipe(server).pipe(client);
+    server.pipe(client);
   }
 }

@@ -8,7 +8,6 @@ import { StoreFenced } from '../../src/engine/errors.js';
 import type { LogStore } from '../../src/engine/log-store.js';
 import { createStore, type StoreOptions } from '../../src/store/open-store.js';
 import { RedisDisk } from '../../src/store/redis/redis-disk.js';
-import { CHANGE } from '../../src/store/redis/store-owner.js';
 import { withFile } from '../../src/store/segments/disk.js';
 import { one, record } from '../../src/testing/conformance/log-store-world.js';
 import { ReplicatedRedis } from '../replicated-redis.js';
@@ -224,7 +223,7 @@ test('redis: a store keeps its vote if its clean stop is recorded twice, because
   assert.equal(await keepsVote(await redis.open()), true);
 });
 
-test('redis: a node notices a failover between two writes in flight, even if the second answer is lost', async (t) => {
+test('redis: a node notices a failover between two concurrent writes, even if the second answer is lost', async (t) => {
   const redis = await replicated(t);
   const disk = await redis.lock();
   await redis.detach();
@@ -232,27 +231,33 @@ test('redis: a node notices a failover between two writes in flight, even if the
   const answerFirst = await redis.withholdAnswer();
   await redis.failOverBehindProxy();
   const second = assert.rejects(disk.remove('second'));
-  await redis.withholdAnswer();
+  const secondAnswer = redis.withholdAnswer();
+  // The second write would reach the new server in this time if it didn't wait for the first.
+  await pause(100);
   answerFirst();
-  await first;
+  await Promise.all([first, secondAnswer]);
   redis.disconnect();
   await second;
   assert.ok((await disk.lock()).some(({ losesWrites }) => losesWrites));
 });
 
-test('redis: a write is repeated if the previous one failed because Redis had forgotten the script', async (t) => {
+/** Fails over to a replica that lacks a vote, in the middle of the next start. */
+async function mustNoticeFailoverBefore(t: TestContext, request: RegExp): Promise<void> {
   const redis = await replicated(t);
-  const disk = await redis.lock();
-  await redis.master.call('SCRIPT', 'FLUSH');
-  const first = disk.remove('first');
-  const answerFirst = await redis.withholdAnswer();
-  // Another node that shares the server loads the script.
-  await redis.master.call('SCRIPT', 'LOAD', CHANGE);
-  const second = withFile(disk, 'second', 'write', (file) => file.write(Buffer.from('x'), 0));
-  answerFirst();
-  await Promise.all([first, second]);
-  assert.equal(await disk.size('second'), 1);
-});
+  const store = await vote(redis, 0);
+  await redis.detach();
+  await store.commit(one('main', record(1, 'x')));
+  await store.close();
+  redis.failOverBefore(request);
+  await assert.rejects(redis.open(), /took over while this store was being opened/);
+  assert.equal(await keepsVote(await redis.open()), false);
+}
+
+test('redis: a node notices a failover between checking the server and reading the store', (t) =>
+  mustNoticeFailoverBefore(t, /hmget.*writes-here/is));
+
+test('redis: a node notices a failover between reading the store and taking it over', (t) =>
+  mustNoticeFailoverBefore(t, /evalsha.*owner/is));
 
 test('redis: a store does not open while a connected replica still shows its clean stop', async (t) => {
   const redis = await replicated(t);

@@ -22,18 +22,23 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   ),
   ofFailover(
     'the mark of a clean stop is valid after a lost write',
-    { 'changes-follow-all-earlier-ones': instead('const changesMin = 0;') },
+    { 'changes-follow-all-earlier-ones': instead('changesMin: 0') },
     'a clean stop does not hide a lost write if the answer to its first attempt is lost',
   ),
   ofFailover(
-    'a change does not check that those in flight before it have arrived',
-    { 'changes-follow-all-earlier-ones': [' + this.#inFlight', ''] },
-    'a node notices a failover between two writes in flight, even if the second answer is lost',
+    'a change is sent before the previous one was answered',
+    { 'changes-run-one-at-a-time': instead('return change(this.#open);') },
+    'a node notices a failover between two concurrent writes, even if the second answer is lost',
   ),
   ofFailover(
-    'a change that Redis has skipped fails the store',
-    { 'skipped-changes-are-repeated': instead('false') },
-    'a write is repeated if the previous one failed because Redis had forgotten the script',
+    'a takeover trusts what another server has said about itself',
+    { 'takeovers-stay-on-one-server': never },
+    'a node notices a failover between checking the server and reading the store',
+  ),
+  ofFailover(
+    'a takeover trusts a record that another server has shown',
+    { 'takeovers-stay-on-one-server': never, 'takeovers-follow-what-was-read': instead('const changesMin = 0;') },
+    'a node notices a failover between reading the store and taking it over',
   ),
   ofFailover(
     'a store in doubt is marked as stopped cleanly',
