@@ -1,4 +1,5 @@
 // Refuses a write with a condition that its route doesn't check, because the caller would believe that the condition was met.
+// The same goes for metadata that the route wouldn't store.
 import type { FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../src/engine/errors.js';
 
@@ -11,11 +12,18 @@ export function checkConditions(request: FastifyRequest): PaxmeshError | null {
   if (request.method === 'GET' || request.method === 'HEAD') return null;
   for (const { name, key } of CONDITIONS) {
     if (request.raw.headers[key] === undefined || request.is404) continue;
-    const { properties = {} } = (request.routeOptions.schema?.headers ?? {}) as { readonly properties?: object };
+    const properties = headersOf(request);
     if (name in properties) continue;
     const checked = CONDITIONS.map((each) => each.name).filter((each) => each in properties);
     const advice = checked.length === 0 ? 'it takes no conditions' : `it takes ${checked.join(', ')}`;
     return new PaxmeshError('invalid-request', `this request can't have the condition ${name}; ${advice}`);
   }
-  return null;
+  if (request.raw.headers['paxmesh-metadata'] === undefined || request.is404) return null;
+  if ('Paxmesh-Metadata' in headersOf(request)) return null;
+  const advice = 'it is only for an append to a stream; in a transaction or a command, set metadata in the append';
+  return new PaxmeshError('invalid-request', `this request can't have the header Paxmesh-Metadata, because ${advice}`);
+}
+
+function headersOf({ routeOptions }: FastifyRequest): object {
+  return (routeOptions.schema?.headers as { readonly properties?: object } | undefined)?.properties ?? {};
 }

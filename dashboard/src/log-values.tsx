@@ -3,6 +3,7 @@ import type { InstancePage } from '#schemas/instance.js';
 import { hrefOfStream } from './address.js';
 import { status } from './cluster.js';
 import { count } from './format.js';
+import { LongText } from './long-text.js';
 import { OWN_KEYS } from './pause-meter.js';
 
 export type Value = InstancePage['items'][number]['values'][number];
@@ -115,4 +116,14 @@ function detailOf(change: Change): string {
   const { table: _, row: __, ...members } = change;
   const main = members['text'] ?? members['owner'] ?? members;
   return typeof main === 'string' ? main : JSON.stringify(main);
+}
+
+export function Metadata({ value: { metadata } }: { readonly value: Value }) {
+  if (metadata === undefined) return null;
+  return (
+    <>
+      <p class="muted">Metadata</p>
+      <LongText text={JSON.stringify(metadata, null, 2)} />
+    </>
+  );
 }

@@ -4,13 +4,13 @@ import { useSignal } from '@preact/signals';
 import { hrefTo } from './address.js';
 import { count, moment } from './format.js';
 import { holderOf } from './health.js';
-import { Preview, textOf, type Value } from './log-values.js';
+import { Metadata, Preview, textOf, type Value } from './log-values.js';
 import { LongText } from './long-text.js';
 import { usePolled } from './polled.js';
 import { get, group, inGroup } from './server.js';
 import { type Named, readItems } from './state/named-list.js';
 
-interface Item extends Pick<Value, 'index' | 'encoding' | 'value'> {
+interface Item extends Pick<Value, 'index' | 'encoding' | 'value' | 'metadata'> {
   readonly revision: number;
   readonly instanceId: number;
   readonly time: string | null;
@@ -155,6 +155,7 @@ function Row({ item, isOpen, toggle }: { readonly item: Item; readonly isOpen: b
         <tr class="details">
           <td colspan={4}>
             <LongText text={textOf(value, 2)} />
+            <Metadata value={value} />
           </td>
         </tr>
       )}

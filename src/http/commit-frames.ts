@@ -67,8 +67,10 @@ function partsOf(commits: readonly Commit[], sizeOf: (value: ValueView) => numbe
 /** Returns whether a commit fits into one frame even if all of it needs escapes. */
 function isSmall({ values }: Commit): boolean {
   let bytes = ENVELOPE_BYTES;
-  for (const { machine, stream = '', reason = '', valueJson } of values)
-    bytes += ENVELOPE_BYTES + ESCAPE_FACTOR * (machine.length + stream.length + reason.length + valueJson.length);
+  for (const { machine, stream = '', reason = '', valueJson, metadataJson } of values) {
+    const length = machine.length + stream.length + reason.length + valueJson.length + (metadataJson?.length ?? 0);
+    bytes += ENVELOPE_BYTES + ESCAPE_FACTOR * length;
+  }
   return bytes <= FRAME_BYTES_MAX;
 }
 

@@ -59,8 +59,14 @@ test('a restore erases the named streams and nothing else, and refuses a name th
   const { url, client } = await serve(context, join(directory, 'old'), port);
   await command(['groups', 'add', 'acme', '--url', url]);
   const long = 'x'.repeat(5000);
-  await client.transact().append('person/17', `${SECRET}${long}`).append('person/18', long).put('last', long).commit();
-  for (let count = 0; count < 20; count++) await client.stream('person/17').append({ address: SECRET });
+  await client
+    .transact()
+    .append('person/17', `${SECRET}${long}`)
+    .append('person/18', long, { metadata: { type: 'Moved' } })
+    .put('last', long)
+    .commit();
+  for (let count = 0; count < 20; count++)
+    await client.stream('person/17').append({ address: SECRET }, { metadata: { address: SECRET } });
   await client.group('acme').stream('person/17').append('another person');
   await client.stream('deleted').append(SECRET);
   await client.stream('deleted').delete();
@@ -85,6 +91,7 @@ test('a restore erases the named streams and nothing else, and refuses a name th
     (await restored.group(group).stream(name).read()).values.map(({ value }) => value);
   assert.deepEqual(await valuesOf('main', 'person/17'), Array(21).fill(null));
   assert.deepEqual(await valuesOf('main', 'person/18'), [long]);
+  assert.deepEqual((await restored.stream('person/18').read()).values[0]?.metadata, { type: 'Moved' });
   assert.deepEqual(await valuesOf('acme', 'person/17'), ['another person']);
   assert.equal(await restored.kv.get('last'), long);
 });

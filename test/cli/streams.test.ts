@@ -51,6 +51,15 @@ test('a stream can be truncated, and can expire', async () => {
   await eventually('the stream has expired', async () => (await run('streams list')) === '');
 });
 
+test('metadata can be appended, and is printed with its value', async () => {
+  const { run } = await startNode();
+  const { instanceId } = JSON.parse(await run('streams append cart 1 --metadata {"city":"Zürich😀"}'));
+  assert.deepEqual(JSON.parse(await run('streams read cart')).metadata, { city: 'Zürich😀' });
+  assert.match(await run(`get ${instanceId}`), /cart@1 1 \(metadata: {"city":"Zürich😀"}\)/);
+  await assert.rejects(run('streams append cart 1 --metadata city=Bern'), /--metadata must be a JSON object/);
+  await assert.rejects(run('streams append cart 1 --metadata {"zip":3000}'), /metadata "zip" must be a string/);
+});
+
 test('a missing option, or one for another action, is refused', async () => {
   for (const [line, message] of Object.entries({
     'streams delete cart --from 2': /--from is only for streams read/,

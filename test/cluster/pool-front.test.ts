@@ -62,6 +62,24 @@ test('a process without a node treats all spellings of a path alike, and never p
   assert.equal((await answerTo(spare.url, '/pool/%72eport'))[0], 404);
 });
 
+test('a web page can send metadata in UTF-8 through a process without a node', async (t) => {
+  const pool = await poolOf(t, 1);
+  const settings = { PAXMESH_ORIGINS: ORIGIN };
+  await pool.start(1, settings);
+  const [spare = assert.fail()] = await pool.start(1, settings);
+  const url = `${spare.url}/v1/groups/main/streams/cart`;
+  const asked = { 'access-control-request-method': 'POST', 'access-control-request-headers': 'paxmesh-metadata' };
+  const preflight = await fetch(url, { method: 'OPTIONS', headers: { origin: ORIGIN, ...asked } });
+  assert.equal(preflight.headers.get('access-control-allow-headers'), 'paxmesh-metadata');
+  const headers = {
+    ...JSON_BODY,
+    origin: ORIGIN,
+    'paxmesh-metadata': Buffer.from('{"city":"Zürich"}').toString('latin1'),
+  };
+  assert.equal((await fetch(url, { method: 'POST', headers, body: '1' })).status, 201);
+  assert.match(await (await fetch(url)).text(), /"metadata":{"city":"Zürich"}/);
+});
+
 test('the answers of a pool only name a tenant to a token that can see it', async (t) => {
   const pool = await poolOf(t, 1);
   const tokens = { PAXMESH_TOKENS: 'ops:admin:secret' };

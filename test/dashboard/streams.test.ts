@@ -42,6 +42,24 @@ describe('streams and consumers in the dashboard', () => {
     await close();
   });
 
+  it("an event's metadata is shown on its stream's page and in the log", async () => {
+    const { url } = served.node;
+    await send(
+      url,
+      'POST',
+      '/kv',
+      JSON.parse('{"then":[{"append":{"stream":"typed","value":"paid","metadata":{"type":"Paid"}}}]}'),
+    );
+    const { page, close } = await openTab(served.browser, `${url}/#state/streams/typed`);
+    const row = page.getByRole('row', { name: /paid/ });
+    await row.getByRole('button').click();
+    await page.getByText('"type": "Paid"').waitFor();
+    await row.first().getByRole('link').click();
+    await page.getByText('Checksum of the log up to here').waitFor();
+    await page.getByText('"type": "Paid"').waitFor();
+    await close();
+  });
+
   it("a truncation and a deletion are shown on the stream's page and in the log", async () => {
     const { url } = served.node;
     await Promise.all(Array.from({ length: 70 }, () => append('cart')));
