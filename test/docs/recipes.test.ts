@@ -141,6 +141,22 @@ describe('the recipes', { concurrency: true }, () => {
     await archive.shutDown();
   });
 
+  test("a consumer's span continues the trace of each event's writer", async () => {
+    const settings = { NODE_OPTIONS: `--import=${import.meta.resolve('./print-spans.js')}` };
+    const shop = await Programs.of('trace');
+    const spans = (name: string) => shop.lines.map((line) => JSON.parse(line)).filter((span) => span.name === name);
+    for (const item of ['book', 'pen']) assert.deepEqual(await once(shop.start([item], settings), 'exit'), [0, null]);
+    shop.start([], settings);
+    await eventually('both orders are shipped', async () => (await paxmesh.kv.get('shipped/pen')) === 1);
+    shop.killAll();
+    const sent = spans('send orders').map(({ traceId, spanId }) => [traceId, spanId]);
+    assert.equal(new Set(sent.flat()).size, 4);
+    assert.deepEqual(
+      spans('process orders').map(({ traceId, parentId }) => [traceId, parentId]),
+      sent,
+    );
+  });
+
   test('the archive fails if entries were deleted while it did not run', async (t) => {
     const server = createServer(({ url = '' }, response) => {
       const gap = `data: ${JSON.stringify({ type: 'gap', requested: 7, firstKept: 9 })}\n\n`;
