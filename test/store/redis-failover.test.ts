@@ -241,6 +241,37 @@ test('redis: a node notices a failover between two concurrent writes, even if th
   assert.ok((await disk.lock()).some(({ losesWrites }) => losesWrites));
 });
 
+test('redis: a clean stop does not hide a lost write whose answer was still on its way', async (t) => {
+  const redis = await replicated(t);
+  await (await vote(redis, 0)).close();
+  const disk = await redis.lock();
+  await redis.detach();
+  const write = disk.remove('lost');
+  const answerWrite = await redis.withholdAnswer();
+  await redis.failOverBehindProxy();
+  const stop = disk.unlock();
+  // The mark would reach the new server in this time if it didn't wait for the write.
+  await pause(100);
+  answerWrite();
+  await Promise.all([write, stop]);
+  assert.equal(await keepsVote(await redis.open()), false);
+});
+
+test('redis: a failover that only loses shown entries and the shrinking of a file loses no write', async (t) => {
+  const redis = await replicated(t);
+  const disk = await redis.lock();
+  const file = await disk.open('large', 'write');
+  await file.write(Buffer.alloc(1024 * 1024), 0);
+  await redis.detach();
+  await file.close();
+  await disk.show('main', [{ gid: 'g', instance: 1, index: 0, json: '1' }]);
+  await disk.hide('main');
+  assert.match(String(await redis.master.call('INFO', 'commandstats')), /^cmdstat_copy:calls=1,/m);
+  await redis.failOver();
+  disk.interrupt();
+  assert.ok(!(await disk.lock()).some(({ losesWrites }) => losesWrites));
+});
+
 /** Fails over to a replica that lacks a vote, in the middle of the next start. */
 async function mustNoticeFailoverBefore(t: TestContext, request: RegExp): Promise<void> {
   const redis = await replicated(t);
@@ -258,6 +289,18 @@ test('redis: a node notices a failover between checking the server and reading t
 
 test('redis: a node notices a failover between reading the store and taking it over', (t) =>
   mustNoticeFailoverBefore(t, /evalsha.*owner/is));
+
+// The takeover doesn't compare the servers in such a service, so only the count of changes shows the failover.
+test('redis: a running node notices a write that a service with a log of its own loses during a takeover', async (t) => {
+  const redis = await replicated(t, OWN_LOG);
+  const disk = await redis.lock();
+  await redis.detach();
+  await disk.remove('lost');
+  disk.interrupt();
+  redis.failOverBefore(/evalsha.*owner/is);
+  await assert.rejects(disk.lock(), /took over while this store was being opened/);
+  assert.ok((await disk.lock()).some(({ losesWrites }) => losesWrites));
+});
 
 test('redis: a store does not open while a connected replica still shows its clean stop', async (t) => {
   const redis = await replicated(t);

@@ -31,7 +31,22 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     'a node notices a failover between two concurrent writes, even if the second answer is lost',
   ),
   ofFailover(
-    'a takeover trusts what another server has said about itself',
+    'the mark of a clean stop is sent before the previous change was answered',
+    { 'marks-wait-for-the-last-change': instead('this.#owner.close(connection)') },
+    'a clean stop does not hide a lost write whose answer was still on its way',
+  ),
+  ofFailover(
+    'changes whose loss does no harm are counted',
+    { 'harmless-changes-are-not-counted': ['execUncounted', 'exec'] },
+    'a failover that only loses shown entries and the shrinking of a file loses no write',
+  ),
+  ofFailover(
+    'a takeover does not check the count of changes that it read',
+    { 'takeovers-follow-what-was-read': instead('const changesMin = 0;') },
+    'a running node notices a write that a service with a log of its own loses during a takeover',
+  ),
+  ofFailover(
+    'a takeover does not check that the server is still the same',
     { 'takeovers-stay-on-one-server': never },
     'a node notices a failover between checking the server and reading the store',
   ),
