@@ -1,4 +1,5 @@
 // `paxmesh compact`. Each node has its own files, so a failed request must never move on to another node.
+import type { RemainingValues } from '../engine/views.js';
 import { CLIENT_OPTIONS, Client, urlsIn } from './client.js';
 import { type Command, CommandFailed, parse, print } from './command.js';
 
@@ -8,7 +9,8 @@ const { group: _, ...OPTIONS } = CLIENT_OPTIONS;
 export const compact: Command = {
   usage: [''],
   description: `Returns when trimmed values and removed groups have left the files of each node in --url. The nodes copy
-their whole log, one after the other, and keep serving. Other nodes and backups aren't changed.`,
+their whole log, one after the other, and keep serving. That includes the values of streams whose deletion is
+beyond the retention's limits; for later ones, it says when to compact again. Other nodes and backups aren't changed.`,
   options: OPTIONS,
   examples: ['paxmesh compact --url http://10.0.0.1:7001,http://10.0.0.2:7001,http://10.0.0.3:7001'],
 
@@ -20,11 +22,7 @@ their whole log, one after the other, and keep serving. Other nodes and backups 
       const client = new Client({ ...values, url });
       try {
         const answer = await client.longRequest('POST', '/v1/compaction');
-        print(
-          client.json
-            ? answer
-            : `node ${JSON.parse(answer).node}: trimmed values and removed groups have left its files`,
-        );
+        print(client.json ? answer : describe(JSON.parse(answer)));
       } catch (error) {
         if (!(error instanceof CommandFailed) || urls.length === 1) throw error;
         process.stderr.write(`${error.json ?? `paxmesh: ${new URL(url).host}: ${error.message}`}\n`);
@@ -34,3 +32,8 @@ their whole log, one after the other, and keep serving. Other nodes and backups 
     if (failures > 0) throw new CommandFailed(`the compaction failed on ${failures} of ${urls.length} nodes`);
   },
 };
+
+function describe({ node, remaining = [] }: { node: string; remaining?: readonly RemainingValues[] }): string {
+  const notes = remaining.map(({ group, detail }) => `  group ${group}: ${detail}`);
+  return [`node ${node}: trimmed values and removed groups have left its files`, ...notes].join('\n');
+}

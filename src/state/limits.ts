@@ -26,6 +26,10 @@ export interface GroupLimits {
   readonly keyBytesMax: number;
   /** Whether the log stays until a node has restored a checkpoint of the same versions of the users' machines. */
   readonly awaitsRestore: boolean;
+  /** Target size of a page of the archive. Each page takes a row in memory, and reading one of its values loads all of it. */
+  readonly pageBytes: number;
+  /** Values of streams are only moved if that frees at least this much. */
+  readonly moveGainBytesMin: number;
 }
 
 export const GROUP_LIMITS: GroupLimits = {
@@ -34,4 +38,6 @@ export const GROUP_LIMITS: GroupLimits = {
   keysMax: 1_000_000,
   keyBytesMax: 256 * 1024 * 1024,
   awaitsRestore: true,
+  pageBytes: 64 * 1024,
+  moveGainBytesMin: 256 * 1024,
 };

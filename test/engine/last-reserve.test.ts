@@ -152,10 +152,13 @@ test('a node that stays behind learns that a stream no longer holds the log', as
   const cluster = await withFullServer();
   for (let count = 0; count < 200; count++) await send(cluster, 'a', 'kv', { op: 'add', key: 'k', by: 1 });
   await cluster.result(cluster.group('a').checkpoints.setRetention({ keepInstances: 300, keepDays: 0 }));
-  await cluster.until('c has the retention', () => cluster.group('c').status().heldBy === 'audit');
+  await cluster.until('c has the retention', () => cluster.group('c').checkpoints.retention.keepDays === 0);
   await cluster.run(1000);
   await send(cluster, 'a', 'stream', { op: 'delete', stream: 'audit' });
-  await cluster.until('c has the deletion', () => cluster.group('c').status().heldBy === 'orders');
+  await cluster.until(
+    'c has the deletion',
+    () => cluster.node('c').main.replicated.features.oldestValue('stream')?.name === 'orders',
+  );
 });
 
 test('a node that stays behind learns that a group was removed', async () => {

@@ -26,7 +26,7 @@ function indexOf({ values = [700], keepInstances = 400, trimming = 'running', ..
 }
 
 const boundsOf = (log: Log, logStart: number, demands: Partial<LogDemands> = {}) =>
-  logBounds(indexOf(log), logStart, { ...DELETE_NOTHING, fallback: 899, ...demands });
+  logBounds(indexOf(log), logStart, { ...DELETE_NOTHING, fallback: 899, pages: 'stored', ...demands });
 
 test('a log is trimmed up to the retention, unless a restart or a hold needs more', () => {
   assert.equal(boundsOf({}, 0).trimBefore, 600);
@@ -55,6 +55,20 @@ test('a nearly full store ignores holds, and needs the others before it deletes 
 test('nothing expires or is evicted while trimming is paused', () => {
   const bounds = boundsOf({ trimming: 'paused', forgottenBefore: 100 }, 100, { isShort: true, bytesMax: 0 });
   assert.deepEqual([bounds.firstRetained, bounds.evictBefore], [100, 100]);
+});
+
+test('without its pages, a node keeps what has expired, and only evicts it to make space for them', () => {
+  const deletable = (pages: LogDemands['pages']) => {
+    const { trimBefore, evictBefore } = boundsOf({}, 0, { pages });
+    return [trimBefore, evictBefore];
+  };
+  assert.deepEqual(
+    [deletable('awaited'), deletable('no-space')],
+    [
+      [0, 0],
+      [0, 600],
+    ],
+  );
 });
 
 test('bounds that are out of order stop the node', () => {

@@ -166,6 +166,7 @@ export class GroupHosts {
         applied: -1,
         firstKept: 0,
         keptBytes: 0,
+        movedBytes: 0,
         heldBy: null,
         missingBytes: 0,
       },

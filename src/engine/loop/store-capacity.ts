@@ -30,7 +30,7 @@ const LOG_FACTOR = 2;
 
 /**
  * What a store still has room for. Each level includes those below it: changes of the retention, of members and of groups; removals
- * of streams; the lease; commands that don't add to the state; and all others.
+ * of streams and moves of their values; the lease; commands that don't add to the state; and all others.
  */
 export const ROOM = { none: 0, settings: 1, removals: 2, lease: 3, deletes: 4, all: 5 };
 export type Room = number;
@@ -228,11 +228,21 @@ export class StoreCapacity {
     return free - LOW_SHARE * reservedOf(total);
   }
 
+  get #isNearlyFull(): boolean {
+    const { total, free } = this.#store.space;
+    return this.isShort || free < (1 - WARNING_SHARE) * total;
+  }
+
+  /** Returns whether the store is nearly full, and a log of this size is a noticeable part of it. */
+  isFilledBy(logBytes: number): boolean {
+    return this.#isNearlyFull && logBytes >= NEGLIGIBLE_SHARE * this.#store.space.total;
+  }
+
   /** Returns what the operator must know about the space, or null. Only streams of `group` are named. */
   warning(group?: string): string | null {
     const { total, free } = this.#store.space;
     const { isShort } = this;
-    if (!isShort && free >= (1 - WARNING_SHARE) * total) return null;
+    if (!this.#isNearlyFull) return null;
     if (this.free <= 0) return this.explain(group);
     if (this.#measured.keptBytes >= NEGLIGIBLE_SHARE * total) {
       const percent = Math.floor(100 * (1 - free / total));

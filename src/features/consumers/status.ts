@@ -3,8 +3,8 @@ import type { InstanceId, Millis } from '../../core/ids.js';
 import type { GroupApi } from '../../engine/api.js';
 import type { Metric, Sample } from '../../http/prometheus.js';
 import type { Page } from '../../state/tables/entries.js';
-import { firstUnhandled } from './batches.js';
-import { CONSUMER, CONSUMERS_MAX, type Consumer, hasWork } from './consumers.js';
+import { firstUnhandled, valueFilterOf } from './batches.js';
+import { CONSUMER, CONSUMERS_MAX, type Consumer, hasWork, missesValues } from './consumers.js';
 
 /** `applied` is the instance at which the consumer was read. */
 export function statusOf(consumer: Consumer, applied: InstanceId, log: GroupApi['log']) {
@@ -16,7 +16,7 @@ export function statusOf(consumer: Consumer, applied: InstanceId, log: GroupApi[
     machines: machines?.split(',') ?? null,
     next: nextOf(consumer, applied),
     lagMs: lagMsOf(consumer),
-    isTrimmed: first <= last && first < log.firstKept,
+    isTrimmed: first <= last && (first < log.firstKeptFor(valueFilterOf(consumer)) || missesValues(consumer, consumer)),
   };
 }
 

@@ -23,11 +23,6 @@ export class ByInstance<Row> {
     return this.#list.first;
   }
 
-  get secondOldest(): Listed | undefined {
-    const [, second] = this.#list;
-    return second;
-  }
-
   /** Must be passed to the table as its option `moved`. */
   readonly moved = (former: Row | undefined, next: Row | undefined, name: string): void => {
     const before = former === undefined ? undefined : this.#instanceOf(former);

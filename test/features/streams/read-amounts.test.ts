@@ -36,7 +36,15 @@ test("a consumer's batch only fetches one value more than it returns", async (t)
   for (let at = 0; at < 100; at++) await append(cluster, 's', 'x');
   const { log } = cluster.group('a');
   const fetched = countFetched(t);
-  const backlog = { streamPrefix: 's', machines: null, instance, handled: 0, wallMs: 0, last: log.applied };
+  const backlog = {
+    streamPrefix: 's',
+    machines: null,
+    instance,
+    handled: 0,
+    wallMs: 0,
+    last: log.applied,
+    startedAt: 0,
+  };
   const { values } = await cluster.result(batchOf(backlog, 35, log));
   assert.deepEqual([values.length, await fetched()], [35, 36]);
 });

@@ -75,8 +75,10 @@ export class CatchUpSender {
 
   applied(instance: InstanceId, commands: readonly Command[]): void {
     if (commands.some(({ machine }) => machine === SETTINGS || machine === GROUPS)) this.#changedAt = instance;
-    const heldFrom = this.#group.replicated.heldBy()?.instance ?? Number.POSITIVE_INFINITY;
-    if (heldFrom > this.#heldFrom) this.#changedAt = instance;
+    const { features, metadata, settings } = this.#group.replicated;
+    const heldFrom = this.#group.replicated.firstOfStreams();
+    const wasHeld = () => features.archive?.range || this.#heldFrom < metadata.marks.expiredBefore(settings.retention);
+    if (heldFrom > this.#heldFrom && wasHeld()) this.#changedAt = instance;
     this.#heldFrom = heldFrom;
   }
 

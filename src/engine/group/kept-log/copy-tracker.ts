@@ -360,6 +360,11 @@ export class CopyTracker {
     return isSpare;
   }
 
+  /** Returns whether another member has reported that it can't read an instance in this range. */
+  isAnyLostIn(range: InstanceRange): boolean {
+    return [...this.#reports.values()].some(({ lost }) => common(lost, [range]).length > 0);
+  }
+
   #decide(member: NodeId): Decision {
     const { clock, logCache, tracker } = this.#group;
     const [membership, checkedAt] = [tracker.current, clock.now()];

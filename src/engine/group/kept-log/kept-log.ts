@@ -15,7 +15,7 @@ import { InvariantBroken } from '../../../core/invariant.js';
 import { TEACH_ENTRIES_MAX } from '../../../core/limits.js';
 import type { LogMark } from '../../../state/metadata/log-marks.js';
 import type { ReplicatedState } from '../../../state/replicated-state.js';
-import { InstanceLost, PaxmeshError } from '../../errors.js';
+import { InstanceLost, nullIfRefused, PaxmeshError } from '../../errors.js';
 import { clipRanges, type InstanceRange } from '../../log-store.js';
 import type { LogRequest } from '../../messages.js';
 import { describeRange, END_OF_LOG, rangeAt, rangesOf, unionOf, without } from '../../ranges.js';
@@ -34,6 +34,8 @@ interface Uses extends Pick<GroupComponents, 'clock' | 'logCache' | 'loop' | 're
   readonly storedLog: StoredLog;
   /** Called when a read had to get an entry from another member, although this node should have it. */
   foundElsewhere(): void;
+  /** Resolves when this node has applied everything that was chosen before the call. */
+  barrier(): Promise<unknown>;
 }
 
 /** This variable stores the instance below which the log has expired. Like the copy in a checkpoint, it can be out of date. */
@@ -235,8 +237,19 @@ export class KeptLog {
     // member that leaves only waits for its values to be copied. All older ones go with them, even if this node still has some: it only
     // keeps those because the retention was raised after they had expired.
     const trimmedEnd = Math.min(end, Math.max(forgottenBefore, isLost ? this.bounds.firstValue : 0), logCache.logStart);
-    if (Math.max(first, this.firstKept) < trimmedEnd) this.forgetBelow(trimmedEnd);
-    return { first: Math.max(first, this.firstKept), end, isLost, isAnyDown };
+    const isTrimmed = Math.max(first, this.firstKept) < trimmedEnd;
+    const isKnown = !isTrimmed || (await this.#knowsMovesBefore(trimmedEnd));
+    if (isTrimmed && isKnown) this.forgetBelow(trimmedEnd);
+    return { first: Math.max(first, this.firstKept), end, isLost: isLost && isKnown, isAnyDown };
+  }
+
+  /**
+   * If streams need a part that another member has trimmed, then their values were moved or deleted since. This node must apply that
+   * before it gives the part up. Otherwise it would delete its older records, without knowing that it lacks the pages that replace them.
+   */
+  async #knowsMovesBefore(end: InstanceId): Promise<boolean> {
+    const { barrier, replicated } = this.#group;
+    return end <= replicated.firstOfStreams() || (await barrier().catch(nullIfRefused)) !== null;
   }
 
   /**

@@ -118,6 +118,13 @@ export class StoredLog {
     return this.ranges.flatMap((range) => clipRanges(all, range));
   }
 
+  /** Where the last gap between the records of this store begins, or null. Damaged records don't count. */
+  get lastGap(): InstanceId | null {
+    const holes = this.#holes.length === 0 ? [] : common(this.#holes, this.ranges);
+    const starts = [...this.detached.map(({ end }) => end), ...holes.map(({ first }) => first)];
+    return starts.length === 0 ? null : Math.max(...starts);
+  }
+
   /** The instance after the last chosen one in the store. It's beyond the replica's if the node has lost its checkpoint. */
   get #chosenEnd(): InstanceId {
     return Math.max(this.#group.loop.replica?.open ?? 0, this.#chosen.at(-1)?.end ?? 0);

@@ -3,6 +3,7 @@
 // members before it evicts values.
 import type { InstanceId } from '../../../core/ids.js';
 import { retentionAdvice } from '../../../state/retention-advice.js';
+import type { InstanceRange } from '../../log-store.js';
 import type { LogUse, StoreUser } from '../../loop/store-capacity.js';
 import type { GroupComponents } from '../group-components.js';
 import type { GroupHealth } from '../guards/group-health.js';
@@ -18,7 +19,11 @@ interface Uses extends Pick<GroupComponents, 'capacity' | 'loop' | 'name' | 'rep
   readonly copyTracker: CopyTracker;
   readonly health: GroupHealth;
   readonly keptLog: KeptLog;
+  /** See archive/originals.ts. */
+  readonly originals: { readonly areNeeded: boolean; readonly pages: readonly InstanceRange[] };
   readonly storedLog: StoredLog;
+  /** Moves the values of streams if that frees space. */
+  considerMove(): void;
   /** A function, because the checkpoints call this class, and are created after it. */
   checkpoints(): CheckpointsOfLog;
 }
@@ -38,6 +43,8 @@ export class Trimmer implements StoreUser {
   /** The first instance that each running backup needs. */
   readonly #backups: InstanceId[] = [];
   #isTrimming = false;
+  /** Whether the last call of `consider` found that the store lacks pages. */
+  #awaitsPages = false;
   #isClosed = false;
 
   constructor(group: Uses) {
@@ -47,6 +54,10 @@ export class Trimmer implements StoreUser {
   close(): void {
     this.#isClosed = true;
     this.#group.capacity.remove(this);
+  }
+
+  get isTrimming(): boolean {
+    return this.#isTrimming;
   }
 
   get use(): LogUse {
@@ -64,6 +75,12 @@ export class Trimmer implements StoreUser {
   giveBack(): void {
     if (this.#group.capacity.free <= 0) this.consider(true);
     this.#group.checkpoints().consider();
+    this.#group.considerMove();
+  }
+
+  /** Called after each flush, which may have stored the last page of a round. */
+  flushed(): void {
+    if (this.#awaitsPages) this.consider();
   }
 
   /** Keeps this node's log from `first` on until the promise resolves, unless the store needs the space for new writes. */
@@ -77,10 +94,12 @@ export class Trimmer implements StoreUser {
 
   /** Trims the log if that's worthwhile. `isUrgent`: even a few instances are worth it. */
   consider(isUrgent = false): void {
-    const { capacity, copyTracker, health, keptLog, loop, self, trace } = this.#group;
+    const { capacity, health, keptLog, loop, trace } = this.#group;
     if (this.#isClosed || this.#isTrimming || loop.replica === null || health.isCorrupt) return;
-    const { firstKept, firstRetained, firstValue, trimBefore, evictBefore } = keptLog.boundsFor(this.#demands);
-    const before = evictBefore > trimBefore && copyTracker.canDoWithout(self, evictBefore) ? evictBefore : trimBefore;
+    const demands = this.#demands;
+    this.#awaitsPages = demands.pages !== 'stored';
+    const { firstKept, firstRetained, firstValue, trimBefore, evictBefore } = keptLog.boundsFor(demands);
+    const before = evictBefore > trimBefore && this.#mayEvict(evictBefore) ? evictBefore : trimBefore;
     if (!this.#isWorthwhile(before, isUrgent)) return;
     if (before > Math.max(firstKept, firstRetained))
       trace({ name: 'log-shortened', level: 'warn', fields: { before, detail: capacity.warning() } });
@@ -92,11 +111,22 @@ export class Trimmer implements StoreUser {
     });
   }
 
+  /** The originals of moved values can only go if the other voters have the pages, and none of those might be missing values. */
+  #mayEvict(before: InstanceId): boolean {
+    const { copyTracker, originals, replicated, self, storedLog } = this.#group;
+    if (!this.#awaitsPages) return copyTracker.canDoWithout(self, before);
+    const [pages] = originals.pages;
+    if (pages === undefined || before <= (storedLog.ranges[0]?.first ?? before)) return false;
+    if (!copyTracker.canDoWithout(self, Math.max(before, pages.end))) return false;
+    return replicated.features.archive?.hasHoles !== true && !copyTracker.isAnyLostIn(pages);
+  }
+
   get #demands(): LogDemands {
-    const { capacity } = this.#group;
+    const { capacity, keptLog, originals } = this.#group;
     const { fallback, sending } = this.#group.checkpoints();
     const holds = [...this.#backups, ...sending.map(({ instance }) => instance + 1)];
-    return { fallback, holds, isShort: capacity.isShort, bytesMax: capacity.logBytesMax(this) };
+    const pages = !originals.areNeeded ? 'stored' : capacity.hasSpare(keptLog.missingBytes) ? 'awaited' : 'no-space';
+    return { fallback, holds, isShort: capacity.isShort, bytesMax: capacity.logBytesMax(this), pages };
   }
 
   #isWorthwhile(before: InstanceId, isUrgent: boolean): boolean {

@@ -1,0 +1,194 @@
+// Reads the moved values of streams for clients. All positions are ids.
+import type { InstanceId, Millis } from '../../../core/ids.js';
+import { type IdRange, isHole, type Piece, type StreamInstance } from '../../../state/format/stream-page.js';
+import type { PageRow, StreamArchive } from '../../../state/stream-archive.js';
+import { InstanceLost, PaxmeshError } from '../../errors.js';
+import { poll } from '../../sleep.js';
+import type { GroupComponents } from '../group-components.js';
+import type { GroupHealth } from '../guards/group-health.js';
+import type { KeptLog } from '../kept-log/kept-log.js';
+import type { Originals } from './originals.js';
+import type { Pieces } from './pieces.js';
+
+/** What this component uses. */
+interface Uses extends Pick<GroupComponents, 'clock' | 'replicated'> {
+  readonly health: GroupHealth;
+  readonly keptLog: KeptLog;
+  readonly originals: Originals;
+  readonly pieces: Pieces;
+  /** Resolves when this node has applied everything that was chosen before the call. */
+  barrier(): Promise<unknown>;
+}
+
+export interface ArchivePart {
+  readonly items: readonly StreamInstance[];
+  /** The first instance after this part. */
+  readonly next: InstanceId;
+}
+
+/** A read is repeated if its page is moved in the meantime, and again if this node hasn't applied that move yet. */
+const ATTEMPTS_MAX = 4;
+/** How long a read of a lost page waits for this node to restore it. */
+const RESTORE_MS_MAX = 2000;
+
+export class ArchiveReader {
+  readonly #group: Uses;
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  get #archive(): StreamArchive | undefined {
+    return this.#group.replicated.features.archive;
+  }
+
+  /** The first instance that was moved, or Infinity. It's the same on all nodes. */
+  get firstMoved(): InstanceId {
+    return this.#archive?.range?.first ?? Infinity;
+  }
+
+  /**
+   * Where readers of all values of streams begin, if that's before the log. A node can restart before it has learned again that its last
+   * vote was chosen. If that was the first move, its log is trimmed although its state has no pages yet.
+   */
+  get earliest(): InstanceId {
+    const { health, replicated } = this.#group;
+    if (this.firstMoved < Infinity || health.isCaughtUp || !replicated.settings.retention.keepStreams)
+      return this.firstMoved;
+    return this.#archive?.heldFrom ?? Infinity;
+  }
+
+  has(id: InstanceId): boolean {
+    const range = this.#archive?.range ?? null;
+    return range !== null && range.first <= id && id < range.end;
+  }
+
+  /** Whether this instance is trimmed, although by this node's state streams need it. It might not know the last moves. */
+  mayBeMoved(id: InstanceId): boolean {
+    const { keptLog, replicated } = this.#group;
+    const number = replicated.metadata.skipped.numberOf(id);
+    return number < keptLog.firstKept && number >= replicated.firstOfStreams() && !this.has(id);
+  }
+
+  /** Resolves when this node knows every move for which any node has trimmed its log so far. Throws like a linearizable read. */
+  async learnMoves(): Promise<void> {
+    await this.#group.barrier();
+  }
+
+  /**
+   * Returns up to `limit` instances from `from` on, all from one page, or null if the archive doesn't have `from`. They end before a
+   * hole. Throws catching-up, instance-lost.
+   *
+   * Deleted values are left out, although the page may still have them. Otherwise, a reader would get those parts of a deleted stream
+   * whose pages happen to be older. But a consumer gets the values that were deleted since it began, in the instance `startedAt`.
+   */
+  async read(from: InstanceId, limit: number, startedAt = Infinity): Promise<ArchivePart | null> {
+    const part = await this.#read(from, (pieces, end) => partOf(pieces, from, limit, end));
+    const archive = this.#archive;
+    if (part === null || archive === undefined) return null;
+    const items = part.items.map((item) => {
+      const values = item.values.filter((value) => (archive.diedAt(item.instance, value) ?? Infinity) >= startedAt);
+      return { ...item, values };
+    });
+    return { items, next: part.next };
+  }
+
+  /** Like `read`, for the values of one stream, including deleted ones that the page still has. */
+  readStream(stream: string, from: InstanceId): Promise<ArchivePart | null> {
+    return this.#read(from, (pieces, end) => partOf(pieces, from, Infinity, end), stream);
+  }
+
+  /** Returns all values of a stream in the page that has this instance, because the reader of a stream usually needs those next. */
+  async aroundInstance(stream: string, id: InstanceId): Promise<readonly StreamInstance[] | null> {
+    const select = (pieces: Iterable<Piece>): StreamInstance[] | IdRange => {
+      const items: StreamInstance[] = [];
+      for (const piece of pieces) {
+        if (!isHole(piece)) items.push(piece);
+        else if (piece.first <= id && id < piece.end) return { first: id, end: piece.end };
+      }
+      return items;
+    };
+    return this.#read(id, select, stream, 0);
+  }
+
+  /**
+   * Returns the first moved instance with this time or a later one, or else the end of the archive. Like LogQueries.firstAt, returns 0
+   * if it may have been dropped, and a hole if it may be in that.
+   */
+  async firstAt(wallMs: Millis): Promise<InstanceId> {
+    let from: InstanceId | null = null;
+    for (const row of this.#archive?.pagesFrom(0) ?? []) {
+      if (row.latestMs >= wallMs) return this.#search(from ?? row.first, wallMs);
+      // The time may be in a hole at the end of an earlier page.
+      from = row.hasHoles ? (from ?? row.first) : null;
+    }
+    return from === null ? (this.#archive?.range?.end ?? 0) : this.#search(from, wallMs);
+  }
+
+  async #search(from: InstanceId, wallMs: Millis): Promise<InstanceId> {
+    const [oldest] = this.#archive?.pagesFrom(0) ?? [];
+    /** The beginning of the holes since the last instance. */
+    let hole: InstanceId | null = null;
+    for (let next = from; this.has(next); ) {
+      const page = await this.#read(next, (pieces, end) => ({ pieces, next: end }));
+      if (page === null) return 0;
+      for (const piece of page.pieces) {
+        if (isHole(piece)) hole ??= piece.first;
+        else if (piece.wallMs < wallMs) hole = null;
+        else return piece.instance === oldest?.first ? 0 : (hole ?? piece.instance);
+      }
+      next = page.next;
+    }
+    return hole ?? this.#archive?.range?.end ?? 0;
+  }
+
+  /**
+   * Passes the pieces of the first page that ends after `id` to `select`, with the id after them. Throws instance-lost if that returns a
+   * hole.
+   */
+  async #read<Result extends object>(
+    id: InstanceId,
+    select: (pieces: Iterable<Piece>, end: InstanceId) => Result | IdRange,
+    stream?: string,
+    from = id,
+  ): Promise<Result | null> {
+    const { originals, pieces, replicated } = this.#group;
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      if (!this.has(id)) return null;
+      const row = this.#pageAfter(id);
+      const mayBeRestored = originals.mayFillHoles;
+      const found = row === undefined ? [] : await pieces.ofPage(row, from, stream);
+      if (found === null) {
+        if (this.#pageAfter(id) === row) await this.learnMoves();
+        continue;
+      }
+      const result = select(found, row?.end ?? this.#archive?.range?.end ?? id);
+      if (!('first' in result)) return result;
+      // The other members may have trimmed the page after a move that this node has applied since.
+      if (this.#pageAfter(id) !== row) continue;
+      const { skipped } = replicated.metadata;
+      if (!mayBeRestored)
+        throw new InstanceLost({ first: skipped.numberOf(result.first), end: skipped.numberOf(result.end) }, result);
+      const { clock } = this.#group;
+      const isOver = () => !originals.mayFillHoles || this.#pageAfter(id) !== row;
+      if (!(await poll(clock, isOver, clock.now() + RESTORE_MS_MAX))) break;
+    }
+    throw new PaxmeshError('catching-up', `this node cannot read the page with instance ${id} yet; try again`);
+  }
+
+  #pageAfter(id: InstanceId): PageRow | undefined {
+    const [row] = this.#archive?.pagesFrom(id) ?? [];
+    return row;
+  }
+}
+
+/** Returns the hole at `from`, if there is one. */
+function partOf(pieces: Iterable<Piece>, from: InstanceId, limit: number, end: InstanceId): ArchivePart | IdRange {
+  const items: StreamInstance[] = [];
+  for (const piece of pieces) {
+    if (isHole(piece)) return piece.first <= from ? piece : { items, next: piece.first };
+    if (items.length >= limit) return { items, next: piece.instance };
+    items.push(piece);
+  }
+  return { items, next: end };
+}

@@ -1,0 +1,107 @@
+// Gets the values of deleted streams out of this node's log, so that compacting its store removes them from the disk.
+//
+// A page only has values that were live when it was written, so every copy of a value comes before its deletion in the log. It's enough to
+// trim the log past the deletion, once the retention's limits have passed that. The background work would get there, too, but only when
+// there's enough other garbage for a round, a checkpoint and a trim.
+import type { InstanceId } from '../../../core/ids.js';
+import { sizeOf } from '../../../state/retention-advice.js';
+import { STREAM } from '../../../state/stream-values.js';
+import { PaxmeshError } from '../../errors.js';
+import { TRANSFER_SILENCE_MS_MAX } from '../../limits.js';
+import type { TimeoutOptions } from '../../request-context.js';
+import { poll } from '../../sleep.js';
+import type { RemainingValues } from '../../views.js';
+import type { GroupComponents } from '../group-components.js';
+import type { KeptLog } from '../kept-log/kept-log.js';
+import type { StoredLog } from '../kept-log/stored-log.js';
+import type { Trimmer } from '../kept-log/trimmer.js';
+import type { Mover } from './mover.js';
+
+/** What this component uses. */
+interface Uses extends Pick<GroupComponents, 'clock' | 'name' | 'replicated'> {
+  readonly checkpoints: {
+    readonly fallback: InstanceId;
+    readonly sending: readonly unknown[];
+    take(options: TimeoutOptions): Promise<unknown>;
+  };
+  readonly keptLog: KeptLog;
+  readonly mover: Mover;
+  readonly storedLog: StoredLog;
+  readonly trimmer: Trimmer;
+  /** Resolves when this node has applied everything that was chosen before the call. */
+  barrier(): Promise<unknown>;
+}
+
+const DAY_MS = 24 * 3600 * 1000;
+const TRIM_MS_MAX = 5000;
+
+export class Erasure {
+  readonly #group: Uses;
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  /** Returns what the retention still keeps, or null. Throws if deleted values have to stay although they are beyond its limits. */
+  async trimDeleted(): Promise<RemainingValues | null> {
+    const { barrier, keptLog, mover, replicated } = this.#group;
+    if (!Object.hasOwn(replicated.metadata.marks.end.uses, STREAM)) return null;
+    await barrier();
+    const { features, metadata, settings } = replicated;
+    const { marks, skipped } = metadata;
+    const cutId = features.archive?.lastCutAt ?? -1;
+    const cut = cutId < 0 ? -1 : skipped.numberOf(cutId);
+    if (settings.retention.trimming === 'running') {
+      const [held, limit] = [replicated.firstOfStreams(), marks.expiredBefore(settings.retention)];
+      // Deleted keys shouldn't stay behind an old stream either.
+      const others = Object.keys(marks.end.uses).filter((machine) => machine !== STREAM);
+      const hasOthers = marks.mayHaveUsed(others, held, limit - 1) && marks.sizesOf(held, limit).otherBytes > 0;
+      if (held < limit && (cut >= held || hasOthers)) await mover.moveBefore(skipped.idOf(limit));
+      await this.#trim(keptLog.bounds.firstRetained, cut);
+    }
+    return cut < this.#firstStored ? null : this.#remaining(cut);
+  }
+
+  get #firstStored(): InstanceId {
+    return this.#group.storedLog.ranges[0]?.first ?? 0;
+  }
+
+  /** Throws if that isn't possible, and any deletion came after the beginning of the log. */
+  async #trim(before: InstanceId, cut: InstanceId): Promise<void> {
+    const { checkpoints, clock, replicated, trimmer } = this.#group;
+    const needsCheckpoint = this.#firstStored < before && checkpoints.fallback + 1 < before;
+    if (needsCheckpoint && replicated.machineWithoutSnapshot === null) await checkpoints.take({ timeoutMs: Infinity });
+    const isDone = () => {
+      trimmer.consider(true);
+      return (this.#firstStored >= before || cut < this.#firstStored) && !trimmer.isTrimming;
+    };
+    // A transfer of a checkpoint still holds the log for a while after its last block.
+    const waitMs = TRIM_MS_MAX + (checkpoints.sending.length > 0 ? TRANSFER_SILENCE_MS_MAX : 0);
+    if (await poll(clock, isDone, clock.now() + waitMs)) return;
+    const reason =
+      checkpoints.fallback + 1 < before
+        ? 'your state machines still need the log since an older checkpoint'
+        : 'this node is still copying the log, or a backup or another node is reading it';
+    throw new PaxmeshError('store-unavailable', `${reason}; compact again afterwards`);
+  }
+
+  #remaining(cut: InstanceId): RemainingValues {
+    const { name: group, replicated } = this.#group;
+    const { marks, skipped } = replicated.metadata;
+    const { keepBytes, keepDays, keepInstances, trimming } = replicated.settings.retention;
+    const [mark, { end }] = [marks.atOrAfter(cut), marks];
+    const bytes = keepBytes - (end.diskBytes - end.pageBytes - (mark.diskBytes - mark.pageBytes));
+    const instances = keepInstances - (end.used - mark.used);
+    const days = Math.ceil(keepDays - (end.timeMs - mark.timeMs) / DAY_MS);
+    const both = [
+      ...(days > 0 ? [days === 1 ? '1 day' : `${days} days`] : []),
+      ...(instances > 0 ? [instances === 1 ? '1 more instance' : `${instances} more instances`] : []),
+    ];
+    const isPassed = both.length === 0 || bytes <= 0;
+    const limits = isPassed ? [] : [`after ${both.join(' and ')}, or ${sizeOf(bytes)} more of log`];
+    const when = [...(trimming === 'paused' ? ['when trimming is running'] : []), ...limits].join(', and ') || 'now';
+    const instanceId = skipped.idOf(cut);
+    const detail = `the retention may still keep values of streams that were deleted or truncated, last in instance ${instanceId}; compact again ${when}`;
+    return { group, instanceId, detail };
+  }
+}

@@ -1,0 +1,168 @@
+// Fills the next page, from the log or from older pages. It only reads, and all positions are ids.
+//
+// A move that was built on an outdated state is refused when it's run. That also makes it safe to record a hole where the log turns out to
+// be trimmed: either another move came first, or those values had expired while `keepStreams` was off.
+import type { InstanceId } from '../../../core/ids.js';
+import { type IdRange, isHole, type Piece, packPage, packPiece, rangeOf } from '../../../state/format/stream-page.js';
+import {
+  type DroppedValue,
+  type Move,
+  type PageRow,
+  type StreamArchive,
+  withoutDead,
+} from '../../../state/stream-archive.js';
+import { STREAM } from '../../../state/stream-values.js';
+import type { GroupComponents } from '../group-components.js';
+import type { KeptLog } from '../kept-log/kept-log.js';
+import type { Originals } from './originals.js';
+import { PIECE_MICROS, type Pieces } from './pieces.js';
+
+/** What this component uses. */
+interface Uses extends Pick<GroupComponents, 'budget' | 'replicated'> {
+  readonly keptLog: KeptLog;
+  readonly originals: Originals;
+  readonly pieces: Pieces;
+}
+
+export interface BuiltMove extends Move {
+  readonly end: InstanceId;
+  /** About how much of the log it lets the nodes trim. */
+  readonly freedBytes: number;
+}
+
+/** A move passes at most about this much of the log, or this many pages, so that a full store gets space back before the page is full. */
+const STEP_BYTES = 4 * 1024 * 1024;
+const STEP_PAGES = 64;
+/** A move names at most about this many streams that lose values. */
+const DROPPED_MAX = 1000;
+
+export class MoveBuilder {
+  readonly #group: Uses;
+  readonly #pageBytes: number;
+
+  constructor(group: Uses, pageBytes: number) {
+    this.#group = group;
+    this.#pageBytes = pageBytes;
+  }
+
+  /** Returns the move that begins with whatever holds the log, for a round that releases it up to `end`. Throws catching-up. */
+  async next(archive: StreamArchive, end: InstanceId): Promise<BuiltMove> {
+    const { oldestPage, range } = archive;
+    if (oldestPage === undefined || range === null || oldestPage.instance >= range.end)
+      return this.#fromLog(archive, end);
+    // The following pages are added if this round would move them anyway. That merges the small ones.
+    const rows: PageRow[] = [];
+    for (const row of archive.pagesFrom(oldestPage.first)) {
+      if (row.instance >= end || rows.length >= STEP_PAGES) break;
+      rows.push(row);
+    }
+    const move = await this.#fromPages(archive, rows);
+    const freed = rows.filter((row) => row.end <= move.end);
+    return { ...move, freedBytes: freed.reduce((sum, { bytes }) => sum + bytes, 0) };
+  }
+
+  /** Returns a move that fills the holes of a page from this node's own store, or null if that has nothing for them. */
+  async restoring(archive: StreamArchive, row: PageRow): Promise<BuiltMove | null> {
+    const { originals, pieces } = this.#group;
+    for (const piece of (await pieces.ofPage(row)) ?? []) {
+      if (!isHole(piece)) continue;
+      for await (const found of originals.fill(piece))
+        if (!isHole(found) || found.end - found.first < piece.end - piece.first) return this.#fromPages(archive, [row]);
+    }
+    return null;
+  }
+
+  /** Returns how much a round that releases the log up to `end` would write. This reads as much as the round does. */
+  async measure(archive: StreamArchive, end: InstanceId): Promise<number> {
+    const rows = [...archive.pagesFrom(0)].filter(({ instance }) => instance < end);
+    const first = archive.range?.end ?? Math.max(archive.heldFrom, this.#firstKept);
+    let bytes = 0;
+    for (const source of [this.#ofPages(rows), this.#group.pieces.ofLog({ first, end })])
+      for await (const piece of source) bytes += packLive(piece, archive, new Map())?.length ?? 0;
+    return bytes;
+  }
+
+  get #firstKept(): InstanceId {
+    const { keptLog, replicated } = this.#group;
+    return replicated.metadata.skipped.idOf(keptLog.firstKept);
+  }
+
+  async #fromPages(archive: StreamArchive, rows: readonly PageRow[]): Promise<BuiltMove> {
+    const range = { first: archive.endBefore(rows[0]?.first ?? 0), end: rows.at(-1)?.end ?? 0 };
+    return { ...(await this.#fill(archive, range, this.#ofPages(rows))), isEarly: false, freedBytes: 0 };
+  }
+
+  async *#ofPages(rows: readonly PageRow[]): AsyncGenerator<Piece, void> {
+    const { budget, originals, pieces } = this.#group;
+    for (const row of rows) {
+      for (const piece of (await pieces.ofPage(row)) ?? [{ first: row.first, end: row.end }]) {
+        if (budget.isOver) await budget.next();
+        budget.spend(PIECE_MICROS * (isHole(piece) ? 1 : 1 + piece.values.length));
+        if (isHole(piece)) yield* originals.fill(piece);
+        else yield piece;
+      }
+    }
+  }
+
+  async #fromLog(archive: StreamArchive, roundEnd: InstanceId): Promise<BuiltMove> {
+    const { pieces, replicated } = this.#group;
+    const { marks, skipped } = replicated.metadata;
+    const { range } = archive;
+    const from = range?.end ?? Math.max(archive.heldFrom, this.#firstKept);
+    const firstUse = marks.firstUse([STREAM], skipped.numberOf(from));
+    const stepEnd = firstUse === Infinity ? roundEnd : skipped.idOf(marks.endAfterBytes(firstUse, STEP_BYTES));
+    const end = Math.min(roundEnd, stepEnd);
+    const { changedAt: basis } = archive;
+    const first = range === null ? await this.#beginningBefore(from) : archive.endBefore(from);
+    const move = await this.#fill(archive, { first, end }, pieces.ofLog({ first: from, end }));
+    // Deleting the oldest streams lets the log be trimmed without a change of the archive, so its basis wouldn't show that.
+    if (range === null && from < this.#firstKept)
+      throw new Error('the log was trimmed while its first values were moved');
+    const moved = { first: skipped.numberOf(from), end: skipped.numberOf(move.end) };
+    const isEarly = moved.end > marks.expiredBefore(replicated.settings.retention);
+    return { ...move, basis, isEarly, freedBytes: marks.sizesOf(moved.first, moved.end).diskBytes };
+  }
+
+  /**
+   * Returns where a new archive begins: right after the last value of a stream before `from`. A reader that continues anywhere from there
+   * on has missed nothing, so it must not get a gap.
+   */
+  async #beginningBefore(from: InstanceId): Promise<InstanceId> {
+    const { pieces, replicated } = this.#group;
+    const { marks, skipped } = replicated.metadata;
+    const { instance, uses } = marks.at(skipped.numberOf(from) - 1);
+    const lastUse = uses[STREAM];
+    let first = lastUse === undefined ? 0 : skipped.idOf(lastUse) + 1;
+    for await (const piece of pieces.ofLog({ first: Math.max(0, skipped.idOf(instance + 1)), end: from }))
+      first = rangeOf(piece).end;
+    return first;
+  }
+
+  /** Packs live values until the page is full. The move then ends before the range does. */
+  async #fill(archive: StreamArchive, range: IdRange, source: AsyncIterable<Piece>) {
+    const { changedAt: basis } = archive;
+    const dropped = new Map<string, DroppedValue>();
+    const packed: Buffer[] = [];
+    let { end } = range;
+    let bytes = 0;
+    for await (const piece of source) {
+      const dead = new Map<string, DroppedValue>();
+      const live = packLive(piece, archive, dead);
+      if ((bytes > 0 && bytes + (live?.length ?? 0) > this.#pageBytes) || dropped.size >= DROPPED_MAX) {
+        end = rangeOf(piece).first;
+        break;
+      }
+      for (const [stream, value] of dead) dropped.set(stream, value);
+      if (live !== null) packed.push(live);
+      bytes += live?.length ?? 0;
+    }
+    return { basis, end, dropped: [...dropped.values()], page: packPage({ first: range.first, end }, packed) };
+  }
+}
+
+/** Returns null if all its values are dead. */
+function packLive(piece: Piece, archive: StreamArchive, dropped: Map<string, DroppedValue>): Buffer | null {
+  if (isHole(piece)) return packPiece(piece);
+  const live = withoutDead(piece, archive, dropped);
+  return live.values.length === 0 ? null : packPiece(live);
+}

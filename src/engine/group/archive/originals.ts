@@ -1,0 +1,176 @@
+// The records that pages have replaced on this node: the instances in which values were appended, and older pages. A node that had every
+// value must never end up with fewer, because it can be the one from which the cluster is recovered. There are two ways to get there.
+//
+// First, the state can be ahead of the store. A node applies a move as soon as it's chosen, and would trim the originals before the page is
+// on its own disk. Second, a node that was away installs a checkpoint, and only then copies the log that it has missed:
+//
+//     [= v  v  P  v =)              P    P    P           [========= the log ========]
+//      what it had               the new pages,                 after the checkpoint
+//                                not copied yet
+//
+// By its new state, its old records have expired. So nothing is trimmed until the store has all pages (kept-log/bounds.ts).
+//
+// Keeping the records is only half of it. If the other members are lost now, the state points to pages that no longer exist, and no
+// longer to the originals. But those are easy to find: an original is under its own id, and each old page names its range. So when the copy
+// has passed a hole that had pages, or a page records a hole, this node looks for the missing values in its own store, and moves them
+// again (mover.ts). It does that once after each start and installation, and only trims afterwards. It doesn't matter if another node has
+// recorded the hole first, because any page can be replaced with a better one.
+import type { InstanceId } from '../../../core/ids.js';
+import { pageIn } from '../../../state/format/batch.js';
+import { type IdRange, isHole, type Piece, rangeOfPage, readPage } from '../../../state/format/stream-page.js';
+import type { PageRow } from '../../../state/stream-archive.js';
+import { clipRanges, type InstanceRange } from '../../log-store.js';
+import { common, rangeAt, without } from '../../ranges.js';
+import type { GroupComponents } from '../group-components.js';
+import type { StoredLog } from '../kept-log/stored-log.js';
+import { PIECE_MICROS, READ_BYTES, READ_INSTANCES, streamsIn } from './pieces.js';
+
+/** What this component uses. */
+type Uses = Pick<GroupComponents, 'budget' | 'replicated'> & { readonly storedLog: StoredLog };
+
+/** Records in this node's store that have all live values of a range. */
+interface Source extends IdRange {
+  read(range: IdRange): AsyncIterable<Piece>;
+}
+
+export class Originals {
+  readonly #group: Uses;
+  /** Replaced at each start and installation. Null once this node has restored what it can. */
+  #search: { sources?: readonly Source[] } | null = {};
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  /** Called when the store was opened, or a checkpoint was installed. */
+  reset(): void {
+    this.#search = {};
+  }
+
+  /** The instances from the oldest page to the newest one, by their numbers. Empty if there are no pages. */
+  get pages(): readonly InstanceRange[] {
+    const { features, metadata } = this.#group.replicated;
+    const ids = features.archive?.pagesInLog ?? null;
+    if (ids === null) return [];
+    return [{ first: metadata.skipped.numberOf(ids.first), end: metadata.skipped.numberOf(ids.end - 1) + 1 }];
+  }
+
+  /** Whether trimming could leave this node with fewer values than it has. */
+  get areNeeded(): boolean {
+    return !this.#hasPages || this.isSearchDue;
+  }
+
+  /** Whether the store has every page, or has a hole there. */
+  get #hasPages(): boolean {
+    const { pages } = this;
+    return pages.length === 0 || without(pages, this.#group.storedLog.durable).length === 0;
+  }
+
+  /** Whether this node might have values that are missing from the pages. Without a gap in its store, it got every page that was written. */
+  get mayFillHoles(): boolean {
+    return this.#search !== null && this.#group.storedLog.lastGap !== null && (!this.#hasPages || this.#hasSuspects);
+  }
+
+  get isSearchDue(): boolean {
+    return this.mayFillHoles && this.#hasPages;
+  }
+
+  get #hasSuspects(): boolean {
+    const { replicated, storedLog } = this.#group;
+    return replicated.features.archive?.hasHoles === true || common(this.pages, storedLog.unreadable).length > 0;
+  }
+
+  /** Whether this page records a hole, or might be lost. */
+  isSuspect({ hasHoles, instance }: PageRow): boolean {
+    const { replicated, storedLog } = this.#group;
+    return hasHoles || rangeAt(storedLog.unreadable, replicated.metadata.skipped.numberOf(instance)) !== undefined;
+  }
+
+  /** Runs `restore`, and then gives up the originals, unless a checkpoint was installed in the meantime. */
+  async releaseAfter(restore: () => Promise<void>): Promise<void> {
+    const search = this.#search;
+    await restore();
+    if (this.#search === search) this.#search = null;
+  }
+
+  /** Yields what this node's store has of a hole, and the smaller holes in between. */
+  async *fill(hole: IdRange): AsyncGenerator<Piece, void> {
+    const search = this.#search;
+    if (search === null || !this.mayFillHoles) return yield hole;
+    search.sources ??= await this.#oldPages();
+    const sources = [...this.#logSources(), ...search.sources].sort((one, other) => one.first - other.first);
+    yield* fillFrom(sources, hole);
+  }
+
+  #logSources(): readonly Source[] {
+    const { replicated, storedLog } = this.#group;
+    const { skipped } = replicated.metadata;
+    const read = (range: IdRange) => this.#readOriginals(range);
+    return this.#readable(storedLog.ranges).map(({ first, end }) => {
+      return { first: skipped.idOf(first), end: skipped.idOf(end - 1) + 1, read };
+    });
+  }
+
+  #readable(ranges: readonly InstanceRange[]): readonly InstanceRange[] {
+    return without(ranges, this.#group.storedLog.unreadable).filter(({ first, end }) => first < end);
+  }
+
+  async *#readOriginals({ first, end }: IdRange): AsyncGenerator<Piece, void> {
+    const { skipped } = this.#group.replicated.metadata;
+    for await (const [number, entry] of this.#entries(skipped.numberOf(first), skipped.numberOf(end))) {
+      const id = skipped.idOf(number);
+      const piece = entry === undefined ? { first: id, end: id + 1 } : streamsIn(entry, id);
+      if (isHole(piece) || piece.values.length > 0) yield piece;
+    }
+  }
+
+  /** Reads the store up to its last gap, because only the pages before that can have been replaced by one that this node lacks. */
+  async #oldPages(): Promise<readonly Source[]> {
+    const { storedLog } = this.#group;
+    const sources: Source[] = [];
+    for (const { first, end } of this.#readable(
+      clipRanges(storedLog.ranges, { first: 0, end: storedLog.lastGap ?? 0 }),
+    )) {
+      for await (const [number, entry] of this.#entries(first, end)) {
+        const page = entry && pageIn(entry.value.bytes);
+        if (page !== undefined) sources.push({ ...rangeOfPage(page), read: (range) => this.#readPage(number, range) });
+      }
+    }
+    return sources;
+  }
+
+  async *#readPage(number: InstanceId, range: IdRange): AsyncGenerator<Piece, void> {
+    const [entry] = await this.#group.storedLog.read(number, 1, 1);
+    const page = entry && pageIn(entry.value.bytes);
+    yield* page === undefined ? [range] : readPage(page, range);
+  }
+
+  /** Yields each number with its entry from this node's store, or without one if that can't be read. */
+  async *#entries(first: InstanceId, end: InstanceId) {
+    const { budget, storedLog } = this.#group;
+    for (let next = first; next < end; ) {
+      const entries = await storedLog.read(next, Math.min(READ_INSTANCES, end - next), READ_BYTES);
+      for (const entry of entries.length === 0 ? [undefined] : entries) {
+        if (budget.isOver) await budget.next();
+        budget.spend(PIECE_MICROS);
+        yield [next++, entry] as const;
+      }
+    }
+  }
+}
+
+/** The sources must be sorted by their beginnings. They can overlap, so a later one can have what an earlier one lacks. */
+async function* fillFrom(sources: readonly Source[], hole: IdRange): AsyncGenerator<Piece, void> {
+  let next = hole.first;
+  for (const [at, source] of sources.entries()) {
+    const range = { first: Math.max(next, source.first), end: Math.min(hole.end, source.end) };
+    if (range.first >= range.end) continue;
+    if (next < range.first) yield { first: next, end: range.first };
+    for await (const piece of source.read(range)) {
+      if (isHole(piece)) yield* fillFrom(sources.slice(at + 1), piece);
+      else yield piece;
+    }
+    next = range.end;
+  }
+  if (next < hole.end) yield { first: next, end: hole.end };
+}

@@ -1,0 +1,84 @@
+// Reads the values of streams from the log and from pages, in the form in which a page has them. All positions are ids.
+//
+// state/stream-archive.ts explains the archive. The other files in this folder:
+//
+//   archive-reader.ts   what readers of streams get from it
+//   round-planner.ts    whether values are moved, and how many
+//   move-builder.ts     fills the next page
+//   mover.ts            runs the rounds
+//   originals.ts        keeps what a page replaces until this node has the page, and restores lost pages from that
+//   erasure.ts          what `paxmesh compact` does before it compacts the store
+import type { Entry } from '../../../core/effects.js';
+import type { InstanceId } from '../../../core/ids.js';
+import { batchWallMs, pageIn, streamValuesIn } from '../../../state/format/batch.js';
+import { type IdRange, type Piece, readPage, type StreamInstance } from '../../../state/format/stream-page.js';
+import type { PageRow } from '../../../state/stream-archive.js';
+import { STREAM } from '../../../state/stream-values.js';
+import { InstanceLost, lossOf } from '../../errors.js';
+import type { GroupComponents } from '../group-components.js';
+import type { KeptLog } from '../kept-log/kept-log.js';
+
+/** What this component uses. */
+type Uses = Pick<GroupComponents, 'budget' | 'replicated'> & { readonly keptLog: KeptLog };
+
+export const READ_INSTANCES = 1000;
+export const READ_BYTES = 512 * 1024;
+/** Estimated time to unpack an instance or a value. */
+export const PIECE_MICROS = 2;
+
+/** Returns the values of streams in an entry, under this id. */
+export function streamsIn({ checksum, value: { bytes } }: Entry, instance: InstanceId): StreamInstance {
+  const values = streamValuesIn(bytes).map((value, place) => Object.assign(value, { place }));
+  return { instance, wallMs: batchWallMs(bytes), checksum, values };
+}
+
+export class Pieces {
+  readonly #group: Uses;
+
+  constructor(group: Uses) {
+    this.#group = group;
+  }
+
+  /**
+   * Returns the pieces of a page from an id on: see `readPage`. A page that no member can read is one hole. Returns null if its instance
+   * was trimmed. Throws catching-up.
+   */
+  async ofPage(row: PageRow, from = row.first, only?: string): Promise<Iterable<Piece> | null> {
+    const { keptLog, replicated } = this.#group;
+    const range = { first: Math.max(from, row.first), end: row.end };
+    const entries = await keptLog.read(replicated.metadata.skipped.numberOf(row.instance), 1, 1).catch(lossOf);
+    if (entries instanceof InstanceLost) return [range];
+    if (entries[0] === undefined) return null;
+    const page = pageIn(entries[0].value.bytes);
+    return page === undefined ? [range] : readPage(page, range, only);
+  }
+
+  /**
+   * Yields the instances in this range that have values of streams. A part that is lost or trimmed is a hole, unless the marks of the
+   * log show that it had no such values. Throws catching-up.
+   */
+  async *ofLog({ first, end }: IdRange): AsyncGenerator<Piece, void> {
+    const { budget, keptLog, replicated } = this.#group;
+    const { skipped } = replicated.metadata;
+    const stop = skipped.numberOf(end);
+    for (let next = skipped.numberOf(first); ; ) {
+      next = replicated.metadata.marks.firstUse([STREAM], next);
+      if (next >= stop) return;
+      const entries = await keptLog.read(next, Math.min(READ_INSTANCES, stop - next), READ_BYTES).catch(lossOf);
+      if (entries instanceof InstanceLost || entries.length === 0) {
+        const holeEnd = Math.min(stop, entries instanceof InstanceLost ? entries.numbers.end : keptLog.firstKept);
+        if (holeEnd <= next) throw new Error(`instance ${skipped.idOf(next)} cannot be read yet`);
+        yield { first: skipped.idOf(next), end: skipped.idOf(holeEnd - 1) + 1 };
+        next = holeEnd;
+        continue;
+      }
+      for (const entry of entries) {
+        if (budget.isOver) await budget.next();
+        const piece = streamsIn(entry, skipped.idOf(entry.instance));
+        budget.spend((1 + piece.values.length) * PIECE_MICROS);
+        if (piece.values.length > 0) yield piece;
+      }
+      next += entries.length;
+    }
+  }
+}

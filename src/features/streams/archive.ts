@@ -1,0 +1,224 @@
+// The commands of `$archive`, and the rows that say where the moved values of streams are. state/stream-archive.ts explains the design.
+import { BadCommand } from '../../base/checks.js';
+import type { InstanceId } from '../../core/ids.js';
+import type { BuiltInMachine, DroppedValues, Ground, OldestValue, WriteContext } from '../../state/built-in-machine.js';
+import {
+  type IdRange,
+  isHole,
+  type Piece,
+  packPage,
+  packPiece,
+  rangeOf,
+  rangeOfPage,
+  readPage,
+} from '../../state/format/stream-page.js';
+import type { Applied, Draft } from '../../state/state-machine.js';
+import {
+  type DroppedValue,
+  type Move,
+  type PageRow,
+  readMove,
+  type StreamArchive,
+  withoutDead,
+} from '../../state/stream-archive.js';
+import { RowFormat } from '../../state/tables/row-format.js';
+import { SortedList } from '../../state/tables/sorted-list.js';
+import { Table } from '../../state/tables/table.js';
+
+/** What the archive needs to know about the streams. */
+export interface ArchivedStreams extends Pick<StreamArchive, 'diedAt'> {
+  readonly oldestValue: OldestValue | undefined;
+  /** Returns the last instance in which the stream was deleted or truncated, or a later one. */
+  cutAt(stream: string): InstanceId;
+}
+
+/** The archive is empty if `end` is 0. The row stays then, so that an old move can't mistake a later archive for its basis. */
+interface Head extends IdRange {
+  readonly changedAt: InstanceId;
+}
+
+const HEAD = '';
+const EMPTY: Head = { first: 0, end: 0, changedAt: 0 };
+const HEADS = {
+  kind: 'stream-archive',
+  format: new RowFormat<Head>({ first: null, end: null, changedAt: null }),
+  blank: EMPTY,
+};
+/** A page's row is named after its `end`. */
+const PAGES = {
+  kind: 'stream-page',
+  format: new RowFormat<PageRow>({
+    first: null,
+    end: null,
+    instance: null,
+    bytes: null,
+    latestMs: null,
+    hasHoles: null,
+  }),
+  blank: { first: 0, end: 0, instance: 0, bytes: 0, latestMs: 0, hasHoles: false },
+};
+
+export class Archive implements BuiltInMachine<Move>, StreamArchive {
+  bytes = 0;
+  /** These two follow the rows of the streams. */
+  liveBytes = 0;
+  lastCutAt: InstanceId = -1;
+  readonly diedAt: StreamArchive['diedAt'];
+  readonly #ground: Ground;
+  readonly #streams: ArchivedStreams;
+  readonly #heads: Table<Head>;
+  readonly #pages: Table<PageRow>;
+  readonly #byRange = new SortedList<PageRow>((one, other) => one.end - other.end);
+  readonly #byRangeBackward = new SortedList<PageRow>((one, other) => other.end - one.end);
+  readonly #byAge = new SortedList<PageRow>((one, other) => one.instance - other.instance || one.end - other.end);
+  #head = EMPTY;
+  #pagesWithHoles = 0;
+
+  constructor(ground: Ground, streams: ArchivedStreams) {
+    this.#ground = ground;
+    this.#streams = streams;
+    this.diedAt = (instance, value) => streams.diedAt(instance, value);
+    this.#heads = new Table(ground.tables, {
+      ...HEADS,
+      moved: (_former, next) => {
+        this.#head = next ?? EMPTY;
+      },
+    });
+    this.#pages = new Table<PageRow>(ground.tables, {
+      ...PAGES,
+      moved: (former, next) => {
+        for (const list of [this.#byRange, this.#byRangeBackward, this.#byAge]) list.replace(former, next);
+        this.bytes += (next?.bytes ?? 0) - (former?.bytes ?? 0);
+        this.#pagesWithHoles += Number(next?.hasHoles === true) - Number(former?.hasHoles === true);
+      },
+    });
+  }
+
+  get range(): IdRange | null {
+    return this.#head.end === 0 ? null : this.#head;
+  }
+
+  get changedAt(): InstanceId {
+    return this.#head.changedAt;
+  }
+
+  get hasHoles(): boolean {
+    return this.#pagesWithHoles > 0;
+  }
+
+  get oldestPage(): PageRow | undefined {
+    return this.#byAge.first;
+  }
+
+  get pagesInLog(): IdRange | null {
+    const { first, last } = this.#byAge;
+    return first === undefined || last === undefined ? null : { first: first.instance, end: last.instance + 1 };
+  }
+
+  get heldFrom(): InstanceId {
+    const { range } = this;
+    return range === null ? this.#oldestValue : Math.min(range.end, this.oldestPage?.instance ?? range.end);
+  }
+
+  get #oldestValue(): InstanceId {
+    return this.#streams.oldestValue?.instance ?? Number.POSITIVE_INFINITY;
+  }
+
+  pagesFrom(id: InstanceId): Iterable<PageRow> {
+    return this.#byRange.from(({ end }) => (end <= id ? -1 : 1));
+  }
+
+  endBefore(id: InstanceId): InstanceId {
+    const [page] = this.#byRangeBackward.from(({ end }) => (end > id ? -1 : 1));
+    return page?.end ?? this.#head.first;
+  }
+
+  /** This takes no command, so it also works on a full store. A reader that needs a dropped page gets a gap, as it does in the log. */
+  expire(instance: InstanceId, keepStreams: boolean): void {
+    const { range } = this;
+    if (range === null) return;
+    const before = keepStreams ? this.#oldestValue : Number.POSITIVE_INFINITY;
+    let { first } = range;
+    for (let page = this.#byRange.first; page !== undefined && page.end <= before; page = this.#byRange.first) {
+      this.#pages.replace(String(page.end), undefined);
+      first = page.end;
+    }
+    if (range.end <= before) this.#heads.replace(HEAD, { ...EMPTY, changedAt: instance });
+    else if (first > range.first) this.#heads.replace(HEAD, { first, end: range.end, changedAt: instance });
+  }
+
+  read({ bytes }: Draft): Move | BadCommand {
+    try {
+      return readMove(bytes);
+    } catch {
+      return new BadCommand('this command is not a move');
+    }
+  }
+
+  grows(): boolean {
+    return false;
+  }
+
+  query(): null {
+    return null;
+  }
+
+  refusalOfMove(move: Move): string | null {
+    const range = rangeOfPage(move.page);
+    if (move.basis !== this.changedAt) return 'the archive has changed since this move was prepared';
+    // The log might be trimmed up to the oldest value by now, and it must continue where the archive ends.
+    if (this.range === null && range.end <= this.#oldestValue) return 'these values were deleted in the meantime';
+    if (!move.isEarly) return null;
+    const dropped = this.#describe(move.dropped, range);
+    const [reader] = [...this.#ground.machines.values()].flatMap((machine) => machine.readerOf?.(dropped) ?? []);
+    return reader === undefined ? null : `${reader} still has to handle deleted values that the retention keeps`;
+  }
+
+  run(given: Move, { instance }: WriteContext): Applied {
+    const { move, pieces } = this.#withoutDead(given);
+    const rejected = this.refusalOfMove(move);
+    if (rejected !== null) return { rejected, code: 'precondition-failed' };
+    const { first, end } = rangeOfPage(move.page);
+    const dropped = this.#describe(move.dropped, { first, end });
+    for (const machine of this.#ground.machines.values()) machine.valuesDropped?.(dropped);
+    for (const page of this.pagesFrom(first)) {
+      if (page.first >= end) break;
+      this.#pages.set(String(page.end), page.end <= end ? undefined : { ...page, first: end });
+    }
+    const row = rowOf(pieces, instance, move.page.length);
+    if (row !== null) {
+      this.#pages.set(String(row.end), row);
+      this.#ground.streamValues.addPage(move.page);
+    }
+    const former = this.range ?? { first, end };
+    this.#heads.set(HEAD, { first: former.first, end: Math.max(former.end, end), changedAt: instance });
+    return { result: null };
+  }
+
+  /** Removes the values that have died since the move was prepared. */
+  #withoutDead(move: Move): { readonly move: Move; readonly pieces: readonly Piece[] } {
+    const late = new Map<string, DroppedValue>();
+    const pieces = Array.from(readPage(move.page), (piece) => (isHole(piece) ? piece : withoutDead(piece, this, late)));
+    if (late.size === 0) return { move, pieces };
+    const live = pieces.filter((piece) => isHole(piece) || piece.values.length > 0);
+    const page = packPage(rangeOfPage(move.page), live.map(packPiece));
+    return { move: { ...move, page, dropped: [...move.dropped, ...late.values()] }, pieces: live };
+  }
+
+  /** Every reader could still get the values that leave the log. Pages only show dead values to those that began before the deletion. */
+  #describe(dropped: readonly DroppedValue[], { end }: IdRange): DroppedValues {
+    const isFromPages = end <= this.#head.end;
+    return dropped.map(([stream, instance, place]) => {
+      return { stream, instance, place, shownThrough: isFromPages ? this.#streams.cutAt(stream) : Infinity };
+    });
+  }
+}
+
+/** Returns null for a page without pieces, which isn't stored. */
+function rowOf(pieces: readonly Piece[], instance: InstanceId, bytes: number): PageRow | null {
+  const [oldest, newest] = [pieces[0], pieces.at(-1)];
+  if (oldest === undefined || newest === undefined) return null;
+  const latestMs = pieces.reduce((latest, piece) => (isHole(piece) ? latest : Math.max(latest, piece.wallMs)), 0);
+  const [{ first }, { end }] = [rangeOf(oldest), rangeOf(newest)];
+  return { first, end, instance, bytes, latestMs, hasHoles: pieces.some(isHole) };
+}
