@@ -107,7 +107,7 @@ function losses(nodes: readonly ClusterNode[], shown: readonly GroupStatus[]): r
 /** Matches a warning about space, and captures it without its advice. */
 const LOW_SPACE = /(the store is (?:nearly )?full[^;]*).*/s;
 
-/** All groups of a store warn about its space, but only the one whose log a stream holds has the stream's name and the commands. */
+/** All groups of a store warn about its space, but only the one whose streams fill it has a stream's name and the commands. */
 function withFullestAdvice(groups: readonly GroupStatus[]): GroupStatus | undefined {
   const lengthIn = ({ store }: GroupStatus) => store.warnings.find((warning) => LOW_SPACE.test(warning))?.length ?? 0;
   return groups.filter((each) => lengthIn(each) > 0).sort((one, other) => lengthIn(other) - lengthIn(one))[0];
@@ -116,14 +116,14 @@ function withFullestAdvice(groups: readonly GroupStatus[]): GroupStatus | undefi
 function heldLogs(groups: readonly GroupStatus[]): readonly string[] {
   const lines = groups.flatMap(({ group, heldBy, keptBytes }) =>
     heldBy
-      ? `group ${group}: the stream ${printable(heldBy)} holds ${sizeOf(keptBytes)} of log, beyond the retention's limits`
+      ? `group ${group}: streams are filling the store with ${sizeOf(keptBytes)} of log, and the oldest is ${printable(heldBy)}`
       : [],
   );
   if (lines.length === 0) return [];
   return [
     ...lines,
-    '  if you need its events, raise the limits and make sure that the stores have space',
-    '  otherwise, delete them: paxmesh streams delete NAME --group GROUP [--before REVISION]',
+    '  if you need their events, add space',
+    '  otherwise, delete some: paxmesh streams delete NAME --group GROUP [--before REVISION]',
   ];
 }
 

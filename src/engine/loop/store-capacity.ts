@@ -21,6 +21,8 @@ const MEASURED_MS = 100;
 
 /** With less than this share of the reserve free, a process only writes a few more portions. */
 const LOW_SHARE = 3 / 4;
+/** Moves of streams' values can use the reserve down to this share without counting as spent, because the trims after them give it back. */
+const LENT_DOWN_TO_SHARE = 1 / 4;
 const PORTION_SHARE = 1 / 16;
 const PORTION_BYTES_MAX = 4 * MEGABYTE;
 /** What an entry costs in a store besides its value, at most. */
@@ -199,12 +201,19 @@ export class StoreCapacity {
     return this.#spentBytes;
   }
 
-  /** Called for each entry of any group. */
-  wrote(valueBytes: number): void {
+  /** Returns whether a page of this size can borrow its space from the reserve. */
+  canLend(bytes: number): boolean {
+    const { total, free } = this.#store.space;
+    return free - bytes > LENT_DOWN_TO_SHARE * reservedOf(total);
+  }
+
+  /** Called for each entry of any group. `isMove`: it has a page of streams, and little else. */
+  wrote(valueBytes: number, isMove = false): void {
     if (this.#aboveLow > 0) {
       this.#spentBytes = 0;
       return;
     }
+    if (isMove && this.canLend(0)) return;
     const portion = this.#portionBytes;
     const spent = this.#spentBytes;
     // The first value was admitted before the shortage. Later ones can be under way before their proposer knows the level here, so a

@@ -58,6 +58,13 @@ export class Compaction {
   readonly #needed = new Map<Segment, number>();
   /** The first instance of each group when that cache was last updated. */
   readonly #firsts = new Map<GroupId, InstanceId>();
+  /** The segments that the last trim has shortened. */
+  #lastTrimmed: readonly Segment[] = [];
+  /**
+   * Those that the trim before it had shortened, too. The next trims will probably empty them, so they aren't copied for being sparse.
+   * The copies would become waste among newer records, and a full store that moves its values would run out of space that way.
+   */
+  #shrinking: readonly Segment[] = [];
   /** The files of segments with lower numbers aren't reused, because their bytes must leave the disk. */
   #reusedFrom = 0;
   #running: Promise<void> | null = null;
@@ -218,8 +225,10 @@ export class Compaction {
       this.#firsts.set(group, first);
       const range = { first: Math.min(former, first), end: Math.max(former, first) };
       // The sizes include replaced records, which the map doesn't list.
-      for (const segment of this.#needed.keys())
-        if (segment.positions.overlaps(group, range)) this.#needed.delete(segment);
+      const trimmed = [...this.#needed.keys()].filter(({ positions }) => positions.overlaps(group, range));
+      for (const segment of trimmed) this.#needed.delete(segment);
+      this.#shrinking = this.#lastTrimmed.filter(({ positions }) => positions.overlaps(group, range));
+      this.#lastTrimmed = trimmed;
     }
     for (const segment of map.changed) this.#needed.delete(segment);
     map.changed.clear();
@@ -245,7 +254,8 @@ export class Compaction {
     for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
       if (segment.number > lastNumber) break;
       const keptBytes = this.#keptBytes(segment);
-      const isSparse = keptBytes < SPARSE_SHARE * segment.size && !damaged.has(segment);
+      const isSparse =
+        keptBytes < SPARSE_SHARE * segment.size && !damaged.has(segment) && !this.#shrinking.includes(segment);
       if (isSparse && keptBytes <= COPY_SHARE * free && (await this.#hasRoomFor(keptBytes))) return segment;
       if (!segment.isIndexed) break;
     }

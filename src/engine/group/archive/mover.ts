@@ -166,16 +166,18 @@ export class Mover {
   }
 
   /**
-   * On a full store, a move that frees more than it writes can use as much of the reserve as the deletion of a stream. Any other move
-   * only leads to garbage further on, so it must leave space for that one. Neither helps while trimming is behind.
+   * A full store can have live values before its garbage, which must be moved first, although that gains nothing yet. So moves borrow
+   * from the reserve, and wait for the trims that pay it back. A move that frees more than it writes can also use the rest of the reserve,
+   * as far as the deletion of a stream can.
    */
   async #awaitSpace({ page, freedBytes }: BuiltMove): Promise<void> {
     const { capacity, clock, planner, trimmer } = this.#group;
-    const needed = freedBytes > 2 * page.length ? ROOM.removals : ROOM.deletes;
+    const gains = freedBytes > 2 * page.length;
     const fits = () => {
       if (this.#isClosed || capacity.hasRoomFor(page.length)) return true;
       trimmer.consider(true);
-      return planner.needsSpace && capacity.roomFor(page.length) >= needed;
+      if (trimmer.isTrimming || !planner.needsSpace || capacity.roomFor(0) < ROOM.removals) return false;
+      return gains || capacity.canLend(page.length);
     };
     if (!(await poll(clock, fits, clock.now() + SPACE_MS_MAX)))
       throw new PaxmeshError(

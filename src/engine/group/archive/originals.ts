@@ -8,7 +8,7 @@
 //      what it had               the new pages,                 after the checkpoint
 //                                not copied yet
 //
-// By its new state, its old records have expired. So nothing is trimmed until the store has all pages (kept-log/bounds.ts).
+// By its new state, its old records have expired. So they aren't trimmed until the store has the pages (kept-log/bounds.ts).
 //
 // Keeping the records is only half of it. If the other members are lost now, the state points to pages that no longer exist, and no
 // longer to the originals. But those are easy to find: an original is under its own id, and each old page names its range. So when the copy
@@ -37,6 +37,10 @@ export class Originals {
   readonly #group: Uses;
   /** Replaced at each start and installation. Null once this node has restored what it can. */
   #search: { sources?: readonly Source[] } | null = {};
+  /** The pages of an earlier state that aren't all stored yet, and where that state needed the log from. */
+  #earlier: { readonly pages: readonly InstanceRange[]; readonly heldFrom: InstanceId } | null = null;
+  /** The values below this instance are in pages that this store has. */
+  #securedBefore: InstanceId = 0;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -45,6 +49,8 @@ export class Originals {
   /** Called when the store was opened, or a checkpoint was installed. */
   reset(): void {
     this.#search = {};
+    this.#earlier = null;
+    this.#securedBefore = 0;
   }
 
   /** The instances from the oldest page to the newest one, by their numbers. Empty if there are no pages. */
@@ -55,14 +61,37 @@ export class Originals {
     return [{ first: metadata.skipped.numberOf(ids.first), end: metadata.skipped.numberOf(ids.end - 1) + 1 }];
   }
 
-  /** Whether trimming could leave this node with fewer values than it has. */
-  get areNeeded(): boolean {
-    return !this.#hasPages || this.isSearchDue;
+  /**
+   * Returns the first instance that this node must keep for values whose pages it lacks, or Infinity. During a round, the newest page is
+   * never on disk yet. So this remembers what the state needed a moment ago, and advances to that when the pages of that moment are stored.
+   */
+  firstNeeded(): InstanceId {
+    if (this.isSearchDue) return 0;
+    if (this.#earlier !== null && this.#has(this.#earlier.pages)) {
+      this.#securedBefore = this.#earlier.heldFrom;
+      this.#earlier = null;
+    }
+    const { pages } = this;
+    if (this.#has(pages)) {
+      this.#earlier = null;
+      return Infinity;
+    }
+    // Pages in a gap of the store might turn out to be lost.
+    if (!this.mayFillHoles) this.#earlier ??= { pages, heldFrom: this.#heldFrom };
+    return this.#securedBefore;
   }
 
-  /** Whether the store has every page, or has a hole there. */
+  get #heldFrom(): InstanceId {
+    const { features, metadata } = this.#group.replicated;
+    return metadata.skipped.numberOf(features.archive?.heldFrom ?? 0);
+  }
+
   get #hasPages(): boolean {
-    const { pages } = this;
+    return this.#has(this.pages);
+  }
+
+  /** Returns whether the store has all these instances on disk, or a hole there. */
+  #has(pages: readonly InstanceRange[]): boolean {
     return pages.length === 0 || without(pages, this.#group.storedLog.durable).length === 0;
   }
 

@@ -30,20 +30,23 @@ const TRIM_SHARE = 1 / 20;
 const URGENT_GAIN_SHARE = 1 / 4;
 /** A store is filling up if it would be short of space after this share of the live values more. A long round needs that head start. */
 const HEAD_START_SHARE = 1 / 2;
-/** After reading without a result, the planner waits for this much more garbage, and for this many times as long as the read took. */
+/** After reading without a result, the planner waits until the estimates have improved by this factor, and for this many times as long as the read took. */
 const GROWTH_FACTOR = 1.25;
 const REST_FACTOR = 9;
+
+/** What the estimates say about a round. */
+interface Expectation {
+  readonly garbageBytes: number;
+  readonly liveBytes: number;
+  readonly cutAt: InstanceId;
+  readonly isUrgent: boolean;
+}
 
 export class RoundPlanner {
   readonly #group: Uses;
   readonly #gainBytesMin: number;
-  /** The last read that found too little garbage, with the garbage that was expected. */
-  #refuted: {
-    readonly bytes: number;
-    readonly cutAt: InstanceId;
-    readonly isUrgent: boolean;
-    readonly restUntil: Millis;
-  } | null = null;
+  /** What was expected at the last read, if that found too little garbage. */
+  #refuted: (Expectation & { readonly restUntil: Millis }) | null = null;
 
   constructor(group: Uses, gainBytesMin: number) {
     this.#group = group;
@@ -82,7 +85,12 @@ export class RoundPlanner {
     const estimate = Math.min(part.streamBytes, archive.liveBytes);
     // A full store must not stay full because of a wrong estimate.
     const isPossible = pays(part, isUrgent && archive.lastCutAt >= skipped.idOf(first) ? 0 : estimate);
-    const expected = { bytes: garbageIn(part, estimate, isUrgent), cutAt: archive.lastCutAt, isUrgent };
+    const expected = {
+      garbageBytes: garbageIn(part, estimate, isUrgent),
+      liveBytes: estimate,
+      cutAt: archive.lastCutAt,
+      isUrgent,
+    };
     if (!isPossible || this.#isRefuted(expected)) return null;
     const { clock, moveBuilder } = this.#group;
     const startedAt = clock.now();
@@ -102,10 +110,11 @@ export class RoundPlanner {
     this.#refuted = null;
   }
 
-  #isRefuted({ bytes, cutAt, isUrgent }: { bytes: number; cutAt: InstanceId; isUrgent: boolean }): boolean {
+  #isRefuted({ garbageBytes, liveBytes, cutAt, isUrgent }: Expectation): boolean {
     const last = this.#refuted;
     if (last === null) return false;
-    const hasNews = bytes > GROWTH_FACTOR * last.bytes || (isUrgent && (cutAt > last.cutAt || !last.isUrgent));
+    const isBetter = garbageBytes > GROWTH_FACTOR * last.garbageBytes || GROWTH_FACTOR * liveBytes < last.liveBytes;
+    const hasNews = isBetter || (isUrgent && (cutAt > last.cutAt || !last.isUrgent));
     return !hasNews || this.#group.clock.now() < last.restUntil;
   }
 }

@@ -29,8 +29,8 @@
 //    deleted it, and the others would wait forever to copy it.
 // 3. trimBefore <= firstValue. A node never deletes a kept value on its own authority, however full its disk is.
 // 4. trimBefore <= evictBefore <= firstNeeded. Even a full node keeps the log after the checkpoint that it would restart from.
-// 5. trimBefore is 0 while the node lacks a page with moved values of streams. Its older records have expired, but they may be the last copy
-//    of those values (archive/originals.ts). So they can only be evicted, like kept values, and only if they leave no space for the pages.
+// 5. trimBefore <= firstOriginal. Records whose values of streams were moved have expired, but until the node has the pages, they may be the
+//    last copy (archive/originals.ts). So they can only be evicted, like kept values, and only if they leave no space for the pages.
 import type { InstanceId } from '../../../core/ids.js';
 import { invariant } from '../../../core/invariant.js';
 import type { Retention } from '../../../state/system/settings.js';
@@ -58,8 +58,10 @@ export interface LogDemands {
   readonly isShort: boolean;
   /** The size to which this log must shrink while the store is nearly full, or Infinity. */
   readonly bytesMax: number;
-  /** Whether the store has all pages of streams, or else whether it has space to copy them. */
-  readonly pages: 'stored' | 'awaited' | 'no-space';
+  /** The first instance that may have values of streams whose page isn't in the store, or Infinity if it has all pages. */
+  readonly firstOriginal: InstanceId;
+  /** Whether the store has space for the part of the log that it lacks. */
+  readonly canCopy: boolean;
 }
 
 export interface LogBounds {
@@ -83,7 +85,8 @@ export const DELETE_NOTHING: LogDemands = {
   holds: [],
   isShort: false,
   bytesMax: Number.POSITIVE_INFINITY,
-  pages: 'awaited',
+  firstOriginal: Number.POSITIVE_INFINITY,
+  canCopy: true,
 };
 
 /**
@@ -104,8 +107,9 @@ export function logBounds(index: LogIndex, logStart: InstanceId, demands: LogDem
   const firstNeeded = Math.min(demands.fallback + 1, ...(demands.isShort ? [] : demands.holds));
   const mustShrink = !isPaused && demands.bytesMax < retention.keepBytes;
   const firstFitting = mustShrink ? index.expiredBefore({ ...retention, keepBytes: demands.bytesMax }) : firstRetained;
-  const evictBefore = demands.pages === 'awaited' ? 0 : Math.min(Math.max(firstFitting, firstKept), firstNeeded);
-  const trimBefore = demands.pages === 'stored' ? Math.min(evictBefore, firstValue) : 0;
+  const { canCopy, firstOriginal } = demands;
+  const evictBefore = Math.min(Math.max(firstFitting, firstKept), firstNeeded, canCopy ? firstOriginal : Infinity);
+  const trimBefore = Math.min(evictBefore, firstValue, firstOriginal);
 
   const bounds = { firstKept, firstRetained, firstValue, firstNeeded, trimBefore, evictBefore };
   invariant(areInOrder(bounds, forgottenBefore, demands), 'log-bounds', () => {
@@ -115,13 +119,13 @@ export function logBounds(index: LogIndex, logStart: InstanceId, demands: LogDem
 }
 
 /** See the invariants at the top of this file. */
-function areInOrder(bounds: LogBounds, forgottenBefore: InstanceId, { pages }: LogDemands): boolean {
+function areInOrder(bounds: LogBounds, forgottenBefore: InstanceId, { firstOriginal }: LogDemands): boolean {
   const { firstKept, firstRetained, firstValue, firstNeeded, trimBefore, evictBefore } = bounds;
   return (
     forgottenBefore <= Math.min(firstKept, firstRetained) &&
     Math.max(firstKept, firstRetained, trimBefore) <= firstValue &&
     trimBefore <= evictBefore &&
     evictBefore <= firstNeeded &&
-    (trimBefore === 0 || pages === 'stored')
+    trimBefore <= firstOriginal
   );
 }

@@ -20,7 +20,7 @@ interface Uses extends Pick<GroupComponents, 'capacity' | 'loop' | 'name' | 'rep
   readonly health: GroupHealth;
   readonly keptLog: KeptLog;
   /** See archive/originals.ts. */
-  readonly originals: { readonly areNeeded: boolean; readonly pages: readonly InstanceRange[] };
+  readonly originals: { firstNeeded(): InstanceId; readonly pages: readonly InstanceRange[] };
   readonly storedLog: StoredLog;
   /** Moves the values of streams if that frees space. */
   considerMove(): void;
@@ -97,7 +97,7 @@ export class Trimmer implements StoreUser {
     const { capacity, health, keptLog, loop, trace } = this.#group;
     if (this.#isClosed || this.#isTrimming || loop.replica === null || health.isCorrupt) return;
     const demands = this.#demands;
-    this.#awaitsPages = demands.pages !== 'stored';
+    this.#awaitsPages = demands.firstOriginal < Infinity;
     const { firstKept, firstRetained, firstValue, trimBefore, evictBefore } = keptLog.boundsFor(demands);
     const before = evictBefore > trimBefore && this.#mayEvict(evictBefore) ? evictBefore : trimBefore;
     if (!this.#isWorthwhile(before, isUrgent)) return;
@@ -125,15 +125,18 @@ export class Trimmer implements StoreUser {
     const { capacity, keptLog, originals } = this.#group;
     const { fallback, sending } = this.#group.checkpoints();
     const holds = [...this.#backups, ...sending.map(({ instance }) => instance + 1)];
-    const pages = !originals.areNeeded ? 'stored' : capacity.hasSpare(keptLog.missingBytes) ? 'awaited' : 'no-space';
-    return { fallback, holds, isShort: capacity.isShort, bytesMax: capacity.logBytesMax(this), pages };
+    const firstOriginal = originals.firstNeeded();
+    const canCopy = firstOriginal === Infinity || capacity.hasSpare(keptLog.missingBytes);
+    return { fallback, holds, isShort: capacity.isShort, bytesMax: capacity.logBytesMax(this), firstOriginal, canCopy };
   }
 
   #isWorthwhile(before: InstanceId, isUrgent: boolean): boolean {
-    const { replicated, storedLog } = this.#group;
+    const { capacity, replicated, storedLog } = this.#group;
     const { first = before, end = before } = storedLog.ranges[0] ?? {};
     // A trim that removes nothing would be followed by the next one forever.
     if (before <= first) return false;
+    // A full store has borrowed the space for the last page (archive/mover.ts).
+    if (capacity.free <= 0 && replicated.features.archive?.range != null) return true;
     // A detached range can have few instances that fill the disk, and nothing else might expire for a long time.
     return isUrgent || end <= before || before - first >= (replicated.applied + 1 - before) / TRIM_SHARE;
   }
