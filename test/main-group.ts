@@ -14,7 +14,7 @@ export async function send(url: string, method: string, path: string, body?: unk
   return text;
 }
 
-/** Writes until a stream holds the log, or without `keepStreams`, until all earlier values are trimmed. */
+/** Writes until the log is trimmed past all earlier values. With `keepStreams`, those of streams were moved by then. */
 export async function exceedRetention(url: string, { keepStreams }: { readonly keepStreams: boolean }): Promise<void> {
   const status = async () => JSON.parse(await send(url, 'GET', '')) as GroupStatus;
   await send(url, 'PATCH', '/retention', { keepBytes: KEEP_BYTES_MIN, keepStreams });
@@ -22,7 +22,6 @@ export async function exceedRetention(url: string, { keepStreams }: { readonly k
   await eventually('the log exceeds its retention', async () => {
     await send(url, 'POST', '/proposals', 'x'.repeat(KEEP_BYTES_MIN));
     await send(url, 'POST', '/checkpoints');
-    const { heldBy, firstKept } = await status();
-    return keepStreams ? heldBy !== null : firstKept > lastChosen;
+    return (await status()).firstKept > lastChosen;
   });
 }

@@ -11,7 +11,7 @@ export interface Check {
   readonly minutes: number;
   /** Set if the check must fail, and print this. */
   readonly failsWith?: string;
-  /** Gets a program that the check needs, and returns the environment that names it. Throws if it can't. */
+  /** Gets any program that the check needs, and returns its environment variables. Throws if it can't. */
   readonly prepare?: (directory: string) => NodeJS.ProcessEnv;
 }
 
@@ -46,6 +46,13 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
     // conda-forge has no Valkey 8.
     redisTests('Valkey 8', () => withVersion('valkey-server', 8)),
     redisTests('Valkey 9', (directory) => fromCondaForge('valkey-server', 9, directory)),
+    {
+      name: 'an app on a small Redis',
+      script: 'test:all',
+      args: ['--no-skips', 'cluster/lasting-app'],
+      minutes: 2,
+      prepare: () => ({ KEY_LOAD_FACTOR: '10' }),
+    },
     { name: 'tests on a busy machine', script: 'test:busy', args: ['--runs', '1'], minutes: 3 },
     { name: 'release in Node.js 20, 22, 24', script: 'release:rehearse', args: ['--nodejs', '20,22,24'], minutes: 4 },
   ];

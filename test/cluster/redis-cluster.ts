@@ -12,10 +12,14 @@ export class RedisCluster {
     this.#servers = servers;
   }
 
-  static async start(env: Readonly<Record<string, string>> = {}, nodes = 3): Promise<RedisCluster> {
+  static async start(
+    env: Readonly<Record<string, string>> = {},
+    nodes = 3,
+    settings: Readonly<Record<string, string>> = {},
+  ): Promise<RedisCluster> {
     const servers = new Map<string, RedisServer>();
     try {
-      for (const id of ['a', 'b', 'c'].slice(0, nodes)) servers.set(id, await RedisServer.start());
+      for (const id of ['a', 'b', 'c'].slice(0, nodes)) servers.set(id, await RedisServer.start(settings));
       const envOf = (id: string) => ({ PAXMESH_STORE: servers.get(id)?.url ?? '' });
       return new RedisCluster(await Cluster.start({ nodes, env, envOf }), servers);
     } catch (error) {

@@ -26,7 +26,7 @@ function indexOf({ values = [700], keepInstances = 400, trimming = 'running', ..
 }
 
 const boundsOf = (log: Log, logStart: number, demands: Partial<LogDemands> = {}) =>
-  logBounds(indexOf(log), logStart, { ...DELETE_NOTHING, fallback: 899, pages: 'stored', ...demands });
+  logBounds(indexOf(log), logStart, { ...DELETE_NOTHING, fallback: 899, ...demands });
 
 test('a log is trimmed up to the retention, unless a restart or a hold needs more', () => {
   assert.equal(boundsOf({}, 0).trimBefore, 600);
@@ -58,15 +58,15 @@ test('nothing expires or is evicted while trimming is paused', () => {
 });
 
 test('without its pages, a node keeps what has expired, and only evicts it to make space for them', () => {
-  const deletable = (pages: LogDemands['pages']) => {
-    const { trimBefore, evictBefore } = boundsOf({}, 0, { pages });
+  const deletable = (canCopy: boolean) => {
+    const { trimBefore, evictBefore } = boundsOf({}, 0, { firstOriginal: 100, canCopy });
     return [trimBefore, evictBefore];
   };
   assert.deepEqual(
-    [deletable('awaited'), deletable('no-space')],
+    [deletable(true), deletable(false)],
     [
-      [0, 0],
-      [0, 600],
+      [100, 100],
+      [100, 600],
     ],
   );
 });

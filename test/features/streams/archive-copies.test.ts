@@ -1,0 +1,176 @@
+// A node that had every value of a stream still has it after a move, whatever happens before it gets the pages.
+import assert from 'node:assert/strict';
+import { buffer } from 'node:stream/consumers';
+import { test } from 'node:test';
+import { copyGroup, gather } from '../../../src/engine/offline/gather-groups.js';
+import { readableLog } from '../../../src/engine/offline/readable-log.js';
+import { planRecovery } from '../../../src/engine/offline/recover-group.js';
+import { rangeAt } from '../../../src/engine/ranges.js';
+import { MemoryDisk } from '../../../src/store/segments/memory-disk.js';
+import { SegmentStore } from '../../../src/store/segments/segment-store.js';
+import { hasEntries, isReady, NEARLY_FULL } from '../../engine/kept-log.js';
+import { Cluster } from '../../sim/cluster.js';
+import { addGarbage, append, archiveOf, follow, instanceIn, load, retain, started } from './archived.js';
+
+/** `c` has the first 20 values in pages and the others in its log. Then the others move both, and `c` installs their checkpoint. */
+async function installedWithoutPages() {
+  const cluster = await started({ leaseMs: 1000 });
+  const lines = await append(cluster, 's', 20, 5000);
+  await addGarbage(cluster, 150);
+  assert.ok(cluster.disk('c').first > instanceIn(lines.at(-1)));
+  lines.push(...(await append(cluster, 's', 20, 5000)));
+  await cluster.run(1500);
+  cluster.kill('c');
+  await cluster.run(3000);
+  await addGarbage(cluster, 300);
+  assert.ok(cluster.disk('a').first > instanceIn(lines.at(-1)));
+  for (const id of ['a', 'b']) await cluster.result(cluster.group(id).checkpoints.take());
+  cluster.isLost = hasEntries;
+  await cluster.startNode('c');
+  await cluster.until('c has installed', () => cluster.events.some(({ name }) => name === 'installed'));
+  await cluster.run(1500);
+  return { cluster, lines };
+}
+
+async function planOnC(cluster: Cluster) {
+  for (const id of cluster.ids) cluster.kill(id);
+  const store = cluster.storeOf('c');
+  const { identity } = await store.open();
+  const options = { self: 'c', storeId: identity, url: null, newGid: 'recovered', atMs: 0 };
+  return { store, identity, recovery: (await planRecovery(store, 'main', options)) ?? assert.fail() };
+}
+
+async function recoverC(cluster: Cluster): Promise<void> {
+  const { store, recovery } = await planOnC(cluster);
+  await store.commit([{ group: 'main', writes: recovery.writes }]);
+  await store.close();
+  await cluster.startNode('c');
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+}
+
+async function isStoredOnC(cluster: Cluster, instance: number): Promise<boolean> {
+  cluster.kill('c');
+  const store = cluster.storeOf('c');
+  await store.inspect();
+  const { ranges } = await readableLog(store, 'main', { first: instance, end: instance + 1 });
+  await store.close();
+  return ranges.length > 0;
+}
+
+test('a recovery from a node that has installed a checkpoint, but lacks the new pages, loses no old value', async () => {
+  const { cluster, lines } = await installedWithoutPages();
+  await recoverC(cluster);
+  assert.deepEqual(await load(cluster, 'c', 's'), lines);
+  await addGarbage(cluster, 300, 10_000, 'c');
+  assert.ok(cluster.logBytes('c') < 3_000_000);
+  assert.deepEqual(await load(cluster, 'c', 's'), lines);
+});
+
+test('a recovery into another store takes along what replaces the missing pages', async () => {
+  const { cluster, lines } = await installedWithoutPages();
+  const { store, identity, recovery } = await planOnC(cluster);
+  const to = new SegmentStore(new MemoryDisk());
+  await to.open();
+  await copyGroup(await gather({ store, identity }, recovery), to);
+  const { ranges } = await readableLog(to, 'main', { first: 0, end: Number.MAX_SAFE_INTEGER });
+  assert.ok(lines.slice(20).every((line) => rangeAt(ranges, instanceIn(line)) !== undefined));
+  await Promise.all([store.close(), to.close()]);
+});
+
+test('a node fills the holes that the master has recorded for lost pages', async () => {
+  const { cluster, lines } = await installedWithoutPages();
+  const pages = [...archiveOf(cluster).pagesFrom(0)];
+  cluster.kill('c');
+  for (const id of ['a', 'b']) {
+    cluster.kill(id);
+    for (const { instance } of pages) await cluster.damageRecord(id, instance);
+    await cluster.startNode(id);
+  }
+  // `c` votes and answers, but its own moves don't get through.
+  cluster.isLost = ({ from, message }) => from === 'c' && ['forward', 'prepare', 'accept'].includes(message.type);
+  await cluster.startNode('c');
+  await cluster.run(5000);
+  await addGarbage(cluster, 300);
+  await assert.rejects(load(cluster, 'a', 's'), { code: 'instance-lost' });
+  assert.ok(archiveOf(cluster).hasHoles);
+  cluster.isLost = () => false;
+  await cluster.run(35_000);
+  assert.deepEqual(await follow(cluster, 'a'), lines);
+});
+
+test('a node gives up the originals when it has copied the pages', async () => {
+  const { cluster, lines } = await installedWithoutPages();
+  cluster.isLost = () => false;
+  await cluster.run(15_000);
+  assert.ok(isReady(cluster, 'c'));
+  assert.equal(await isStoredOnC(cluster, instanceIn(lines.at(-1))), false);
+});
+
+test('a node without space for the pages only gives up the originals if the other voters have the pages', async () => {
+  for (const canReport of [false, true]) {
+    const { cluster, lines } = await installedWithoutPages();
+    cluster.isLost = (sent) => hasEntries(sent) || (!canReport && sent.message.type === 'stored-report');
+    cluster.setSpace('c', NEARLY_FULL);
+    await addGarbage(cluster, 1, 1);
+    assert.equal(await isStoredOnC(cluster, instanceIn(lines.at(-1))), !canReport);
+  }
+});
+
+test('a node whose disk lags does not trim the originals before it has stored the page', async () => {
+  const cluster = await started({ leaseMs: 1000 });
+  await cluster.result(cluster.group('a').master.transfer('a', {}));
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster);
+  let resume = () => {};
+  cluster.onSent = ({ message }) => {
+    const isMove = message.type === 'accept' && Buffer.from(message.value.bytes).includes('$archive');
+    if (isMove) [resume, cluster.onSent] = [cluster.hangDisk('c'), () => {}];
+  };
+  await retain(cluster, { trimming: 'running' });
+  await cluster.until('c has applied the move', () => archiveOf(cluster, 'c').range !== null);
+  await cluster.run(100);
+  assert.ok(cluster.group('c').log.firstKept <= instanceIn(lines[0]));
+  resume();
+  await cluster.until('c trims', () => cluster.group('c').log.firstKept > instanceIn(lines[2]));
+});
+
+test('a node that learns from a peer that the log is trimmed keeps its values until it knows the move', async () => {
+  const cluster = await started({ leaseMs: 1000 });
+  const lines = await append(cluster, 's', 3);
+  await cluster.run(1500);
+  cluster.kill('c');
+  await cluster.run(3000);
+  await retain(cluster, { trimming: 'paused' });
+  await addGarbage(cluster);
+  // `c` gets a checkpoint that's older than the move, and none of the log before it.
+  cluster.isLost = (sent) => hasEntries(sent) || (sent.to === 'c' && sent.message.type === 'teach');
+  await cluster.result(cluster.group('a').checkpoints.take());
+  await cluster.startNode('c');
+  await cluster.run(100);
+  cluster.node('a').main.checkpoints.offer('c', 1);
+  await cluster.until('c has installed', () => cluster.events.some(({ name }) => name === 'installed'));
+  cluster.isLost = ({ to, message }) => to === 'c' && (message.type !== 'log-reply' || message.entries.length > 0);
+  await retain(cluster, { trimming: 'running' });
+  await cluster.run(35_000);
+  await addGarbage(cluster);
+  await cluster.run(65_000);
+  await recoverC(cluster);
+  assert.deepEqual(await load(cluster, 'c', 's'), lines);
+});
+
+test('a restored backup has the moved values, and moves them again', async () => {
+  const old = await started();
+  const lines = await append(old, 's', 20, 5000);
+  await addGarbage(old, 150);
+  lines.push(...(await append(old, 's', 3)));
+  const cluster = await Cluster.start({ backup: await old.result(old.node('b').backup().then(buffer)), seed: 2 });
+  await cluster.until('all are ready', () => cluster.ids.every((id) => isReady(cluster, id)));
+  lines.push(...(await append(cluster, 's', 3)));
+  await cluster.run(100);
+  for (let round = 0; round < 3; round++) {
+    assert.deepEqual([await load(cluster, 'c', 's'), await follow(cluster, 'b')], [lines, lines]);
+    await addGarbage(cluster, 150);
+  }
+  assert.ok(cluster.group('c').log.firstKept > instanceIn(lines.at(-1)));
+});

@@ -1,0 +1,122 @@
+// Streams in a small store. Its free space follows the size of its files.
+// only in test:all
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Cluster } from '../../sim/cluster.js';
+import {
+  addGarbage,
+  append,
+  consume,
+  createConsumer,
+  instanceIn,
+  load,
+  MEGABYTE,
+  remove,
+  retain,
+  send,
+  writtenBytes,
+} from './archived.js';
+
+const TOTAL = 32 * MEGABYTE;
+const FULL = { code: 'store-unavailable' };
+const UNLIMITED = { keepBytes: 100 * TOTAL };
+
+async function small(retention: object, nodes = ['a', 'b', 'c']): Promise<Cluster> {
+  const cluster = await Cluster.start({ nodes, segmentBytes: TOTAL / 128 });
+  for (const id of nodes) {
+    cluster.setSpace(id, {
+      total: TOTAL,
+      get free() {
+        return TOTAL - cluster.logBytes(id);
+      },
+    });
+  }
+  await retain(cluster, retention);
+  return cluster;
+}
+
+function unlessFull(error: { readonly code: string }): void {
+  if (error.code === FULL.code) throw error;
+}
+
+/** Writes keys at about 2 MB per second. */
+async function writeKeys(cluster: Cluster, megabytes: number): Promise<void> {
+  for (let at = 0; at < 20 * megabytes; at++) {
+    await send(cluster, 'kv', { op: 'put', key: 'k', value: `${at}`.padEnd(50_000) });
+    await cluster.run(25);
+  }
+}
+
+test('a store that is half full of live values accepts three times its size in keys', async () => {
+  const cluster = await small({ keepBytes: TOTAL / 4 });
+  const lines = await append(cluster, 's', 300, 50_000);
+  await writeKeys(cluster, 96);
+  assert.equal(cluster.group('a').status().movedBytes > 15_000_000, true);
+  assert.deepEqual(await load(cluster, 'b', 's', '-50'), lines.slice(-50));
+});
+
+test('an old stream does not fill a store that is smaller than the retention', async () => {
+  const cluster = await small(UNLIMITED);
+  const lines = await append(cluster, 's', 3);
+  await writeKeys(cluster, 96);
+  assert.deepEqual([await load(cluster, 'b', 's'), cluster.group('a').status().heldBy], [lines, null]);
+  assert.ok(cluster.events.filter(({ name }) => name === 'streams-moved').length < 10);
+});
+
+test('a store that is full of garbage behind live values gets out of that by itself', async () => {
+  const cluster = await small({ keepBytes: MEGABYTE, trimming: 'paused' });
+  const lines = await append(cluster, 's', 160, 50_000);
+  await assert.rejects(writeKeys(cluster, 32), FULL);
+  assert.equal(cluster.group('a').status().heldBy, null);
+  // Commands that add nothing to the state use up their part of the reserve.
+  const useReserve = async () => {
+    for (;;) await send(cluster, 'kv', { op: 'delete', key: 'absent' }).catch(unlessFull);
+  };
+  await assert.rejects(useReserve(), FULL);
+  await retain(cluster, { trimming: 'running' });
+  await cluster.run(20_000);
+  await writeKeys(cluster, 5);
+  assert.deepEqual(await load(cluster, 'c', 's', '-50'), lines.slice(-50));
+});
+
+test('a full store frees the large values that a truncation has deleted', async () => {
+  const cluster = await small({ keepBytes: MEGABYTE }, ['a']);
+  await append(cluster, 'oldest');
+  await append(cluster, 's', 400, 50_000);
+  await append(cluster, 's', 4000);
+  await assert.rejects(append(cluster, 't', 400, 50_000), FULL);
+  await send(cluster, 'stream', { op: 'truncate', stream: 's', before: 401 });
+  await cluster.run(20_000);
+  await writeKeys(cluster, 5);
+});
+
+test('a full store keeps plain values within the limits, and deleted values that a consumer still needs', async () => {
+  for (const reason of ['plain value', 'consumer']) {
+    const cluster = await small(UNLIMITED, ['a']);
+    const lines = [...(await append(cluster, 'kept')), ...(await append(cluster, 'gone'))];
+    if (reason === 'consumer') await createConsumer(cluster, 'c');
+    else await send(cluster, 'log', { plain: true });
+    const { instanceId } = await remove(cluster, 'gone');
+    await assert.rejects(writeKeys(cluster, 32), FULL);
+    assert.ok(cluster.group('a').log.firstKept <= instanceIn(lines[0]));
+    if (reason !== 'consumer') continue;
+    assert.deepEqual(await consume(cluster, 'c'), [...lines, `${instanceId} gone 2`]);
+    await cluster.run(40_000);
+    await addGarbage(cluster);
+  }
+});
+
+test('a store that is full of live values moves nothing, names a stream in its own group, and accepts its deletion', async () => {
+  const cluster = await small({ keepBytes: MEGABYTE });
+  await assert.rejects(append(cluster, 'account/ada', 1000, 50_000), FULL);
+  await cluster.run(10_000);
+  assert.deepEqual([writtenBytes(cluster), cluster.group('a').status().heldBy], [0, 'account/ada']);
+  await assert.rejects(
+    append(cluster, 'other', 100, 50_000),
+    /take about \d+ MB in main, and the oldest stream is "account\/ada"; .*streams\?name=account%2Fada"; .*"keepStreams":false/,
+  );
+  assert.match(JSON.stringify(cluster.node('a').ready()), /^(?!.*\bada\b).*run paxmesh status --group main/);
+  await remove(cluster, 'account/ada');
+  await cluster.run(5000);
+  await writeKeys(cluster, 5);
+});

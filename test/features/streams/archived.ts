@@ -1,0 +1,125 @@
+// Simulated clusters whose streams are older than the retention, and the ways to read those streams.
+import type { InstanceId, NodeId } from '../../../src/core/ids.js';
+import { nextBatch } from '../../../src/features/consumers/batches.js';
+import { type Consumer, cursorOf, hasWork } from '../../../src/features/consumers/consumers.js';
+import { findStart } from '../../../src/features/consumers/start.js';
+import { pageOf, startOf } from '../../../src/features/streams/reading.js';
+import type { Stream } from '../../../src/features/streams/streams.js';
+import { jsonDraft } from '../../../src/state/state-machine.js';
+import { Cluster, type ClusterOptions, KEEP_INSTANCES } from '../../sim/cluster.js';
+
+export const MEGABYTE = 1024 * 1024;
+export const ALL_STREAMS = { machines: ['stream'], streamPrefix: '' };
+
+export async function started(options: ClusterOptions = {}): Promise<Cluster> {
+  const cluster = await Cluster.start(options);
+  await retain(cluster, { keepInstances: KEEP_INSTANCES, keepDays: 0 });
+  return cluster;
+}
+
+export function retain(cluster: Cluster, retention: object) {
+  return cluster.result(cluster.group('a').checkpoints.setRetention(retention));
+}
+
+export function send(cluster: Cluster, machine: string, command: object, via = 'a') {
+  return cluster.result(cluster.group(via).proposals.submit({ machine, ...jsonDraft(command) }));
+}
+
+export function transact(cluster: Cluster, then: readonly object[]) {
+  return send(cluster, 'kv', { op: 'transaction', then });
+}
+
+export function remove(cluster: Cluster, stream: string) {
+  return send(cluster, 'stream', { op: 'delete', stream });
+}
+
+/** Returns a line for each value, as the readers below do. */
+export async function append(cluster: Cluster, stream: string, count = 1, bytes = 10): Promise<string[]> {
+  const lines: string[] = [];
+  while (lines.length < count) {
+    const value = `${stream}-value`.padEnd(bytes, 'x');
+    const { instanceId, result } = await send(cluster, 'stream', { op: 'append', stream, value });
+    lines.push(`${instanceId} ${stream} ${(result as Stream).revision}`);
+  }
+  return lines;
+}
+
+export const instanceIn = (line = ''): InstanceId => Number.parseInt(line, 10);
+
+/** By default, adds enough changes of one key for a round, and for the retention to pass everything before them. */
+export async function addGarbage(cluster: Cluster, count = 2 * KEEP_INSTANCES, bytes = 10_000, via = 'a') {
+  for (let at = 0; at < count; at++)
+    await send(cluster, 'kv', { op: 'put', key: 'k', value: `${at}`.padEnd(bytes) }, via);
+  await cluster.run(3000);
+}
+
+/** Returns the number of bytes in all pages that were written so far. */
+export function writtenBytes(cluster: Cluster): number {
+  const rounds = cluster.events.filter(({ name }) => name === 'streams-moved');
+  return rounds.reduce((sum, { fields }) => sum + Number(fields?.['bytes']), 0);
+}
+
+export function archiveOf(cluster: Cluster, node = 'a') {
+  const { archive } = cluster.node(node).main.replicated.features;
+  if (archive === undefined) throw new Error('there are no streams');
+  return archive;
+}
+
+export function load(cluster: Cluster, node: NodeId, name: string, from?: string): Promise<string[]> {
+  const { log, machines } = cluster.group(node);
+  const stream = machines.present('stream', name) as Stream;
+  const read = async () => {
+    const page = await pageOf(stream, await startOf(from, stream, log), 1000, log);
+    return page.map(({ instanceId, revision }) => `${instanceId} ${name} ${revision}`);
+  };
+  return cluster.result(read());
+}
+
+/** Returns what a feed of all streams delivers through the last applied instance. A gap is its last line. */
+export function follow(cluster: Cluster, node: NodeId, from: InstanceId | 'earliest' = 'earliest'): Promise<string[]> {
+  const { log } = cluster.group(node);
+  const subscription = log.subscribe({ from, ...ALL_STREAMS });
+  const read = async () => {
+    const lines: string[] = [];
+    for (let last = -1; last < log.applied; ) {
+      for (const event of await subscription.next(100)) {
+        if (event.type === 'gap') return [...lines, `${event.lost ? 'hole' : 'gap'} up to ${event.firstKept}`];
+        if ('instanceId' in event) last = event.instanceId;
+        if (event.type === 'commit')
+          lines.push(...event.values.map((each) => `${last} ${each.stream} ${each.revision}`));
+      }
+    }
+    return lines;
+  };
+  return cluster.result(read().finally(() => subscription.close()));
+}
+
+export async function createConsumer(
+  cluster: Cluster,
+  name: string,
+  streamPrefix = '',
+  from: string | number = 'earliest',
+) {
+  const filter = { streamPrefix, machines: null };
+  const start = await cluster.result(findStart(from, filter, cluster.group('a'), cluster.node('a')));
+  await send(cluster, 'consumer', { op: 'create', name, ...filter, ...start });
+}
+
+export function consumerOf(cluster: Cluster, name: string, node = 'a'): Consumer {
+  return cluster.group(node).machines.present('consumer', name) as Consumer;
+}
+
+/** Reads and saves batches until the consumer has handled this many values, or all. */
+export async function consume(cluster: Cluster, name: string, count = Infinity): Promise<string[]> {
+  const lines: string[] = [];
+  for (let row = consumerOf(cluster, name); hasWork(row) && lines.length < count; row = consumerOf(cluster, name)) {
+    const { values, next } = await cluster.result(
+      nextBatch(row, Math.min(count - lines.length, 50), cluster.group('a')),
+    );
+    await send(cluster, 'consumer', { op: 'save', name, cursor: cursorOf(row, next) });
+    lines.push(
+      ...values.map((json) => JSON.parse(json)).map((each) => `${each.instanceId} ${each.stream} ${each.revision}`),
+    );
+  }
+  return lines;
+}
