@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fail, parseCount, parseOptions, print } from '../scripts/program.js';
-import type { CheckpointView, GroupStatus } from '../src/engine/views.js';
+import type { CheckpointView, GroupStatus, InstancePage } from '../src/engine/views.js';
 import { segmentNumbers } from '../src/store/segments/recovery.js';
 import { paxmesh } from '../test/cluster/command.js';
 import { NodeProcess, pause } from '../test/cluster/node-process.js';
@@ -14,9 +14,11 @@ import { cpuMs, Processes } from './process.js';
 
 const USAGE = `usage: npm run bench:old-age -- [options]
 
-Writes a store as a busy year would leave it, then starts, reads, backs up, copies and trims it. The default size needs 10 GB of disk.
+Writes a store as a busy year would leave it, then starts, reads, backs up and copies it, and moves its
+streams into pages. The default size needs 10 GB of disk.
 
   --streams N    default: 1000000; the log has ${INSTANCES_PER_STREAM} instances for each
+  --text N       adds a text of this length to each value of a stream; 500 gives the default size an archive of 1 GB
   --cache DIR    keeps the written store there for later runs
 
 example: npm run bench:old-age -- --streams 5000`;
@@ -39,8 +41,13 @@ interface StreamList {
   readonly next: string | null;
 }
 
-const options = parseOptions(USAGE, { streams: { type: 'string', default: '1000000' }, cache: { type: 'string' } });
+const options = parseOptions(USAGE, {
+  streams: { type: 'string', default: '1000000' },
+  text: { type: 'string' },
+  cache: { type: 'string' },
+});
 const streams = parseCount('streams', options.streams);
+const log = { streams, textBytes: options.text === undefined ? 0 : parseCount('text', options.text) };
 if (streams < 5000) fail('--streams must be at least 5000, or there are too few segments to trim');
 const processes = new Processes();
 const storeOf = (id: string) => join(processes.directory, id);
@@ -50,7 +57,7 @@ const old = nodeOf('a');
 const added = nodeOf('b', `--seeds=${old.url}`);
 const restored = nodeOf('c');
 const nodes = [old, added, restored];
-const rows = [['step', 'time', 'processor time', 'result']];
+const rows = [['step', 'time', 'CPU time', 'result']];
 
 try {
   await writeStore();
@@ -66,7 +73,12 @@ try {
   await step('add a server, until it votes', () => whileAppending(addServer));
   await step('then until it is ready', () => whileAppending(() => untilReady(added)));
   await step('read old streams there', () => readStreams(added));
-  await step('trim to 30 days', () => whileAppending(trim));
+  await step('move the streams, and trim to 30 days', () => whileAppending(moveStreams));
+  await step('read old streams from pages', () => readStreams(old));
+  await step('replay all streams', () => whileAppending(replayStreams));
+  await old.kill();
+  await step('start with pages, after kill -9', () => start(old));
+  await step('move the pages again', () => whileAppending(movePages));
   await Promise.all([old.kill(), added.kill()]);
   await step('restore the backup and start', restore);
   await step('read old streams there', () => readStreams(restored));
@@ -85,9 +97,9 @@ function nodeOf(id: string, ...flags: string[]): NodeProcess {
 }
 
 async function writeStore(): Promise<void> {
-  const directory = options.cache === undefined ? storeOf(old.id) : join(options.cache, String(streams));
+  const directory = options.cache === undefined ? storeOf(old.id) : join(options.cache, `${streams}-${log.textBytes}`);
   process.stderr.write('preparing the store…\n');
-  if (!existsSync(directory)) await writeOldStore(directory, { id: old.id, url: old.url }, streams);
+  if (!existsSync(directory)) await writeOldStore(directory, { id: old.id, url: old.url }, log);
   if (options.cache !== undefined) cpSync(directory, storeOf(old.id), { recursive: true });
   print(`${count(streams * INSTANCES_PER_STREAM)} instances, ${count(streams)} streams, ${diskUse(old)}\n`);
 }
@@ -108,7 +120,7 @@ function append(): Promise<unknown> {
 
 async function readOldest(): Promise<string> {
   const page = await call<StreamPage>(old, `/streams?name=${streamName(0)}&limit=1`);
-  assert.deepEqual(page.items[0]?.value, valuesOf(0, streams)[0]);
+  assert.deepEqual(page.items[0]?.value, valuesOf(0, log)[0]);
   return `written at ${page.items[0]?.time}`;
 }
 
@@ -121,7 +133,7 @@ function readStreams(node: NodeProcess): Promise<string> {
       page = await call<StreamPage>(node, `/streams?name=${streamName(index)}&from=${page?.next ?? 1}`);
       values.push(...page.items.map(({ value }) => value));
     }
-    assert.deepEqual(values, valuesOf(index, streams));
+    assert.deepEqual(values, valuesOf(index, log));
   });
 }
 
@@ -153,17 +165,39 @@ async function addServer(): Promise<string> {
   return memoryUse(added);
 }
 
-async function trim(): Promise<string> {
+async function moveStreams(): Promise<string> {
   const segments = () => segmentNumbers(readdirSync(storeOf(old.id))).length;
   const before = segments();
-  await call(old, '/retention', 'PATCH', { keepStreams: false, keepInstances: 1000, keepDays: 30 });
+  await call(old, '/retention', 'PATCH', { trimming: 'running', keepInstances: 1000, keepDays: 30 });
+  await until(old, async () => old.log.includes('streams-moved') || added.log.includes('streams-moved'));
   // The API doesn't report when the files are gone, so this waits until their number stops falling.
   await until(old, async () => {
     const left = segments();
     await pause(1000);
     return left < before / 2 && left === segments();
   });
-  return `leaves ${diskUse(old)}; ${memoryUse(old)}`;
+  const { movedBytes } = await call<GroupStatus>(old, '');
+  return `${megabytes(movedBytes)} in pages; leaves ${diskUse(old)}; ${memoryUse(old)}`;
+}
+
+async function replayStreams(): Promise<string> {
+  let values = 0;
+  for (let from = 0, end = 0; from <= end; ) {
+    const page = await call<InstancePage>(old, `/instances?streamPrefix=account/&limit=1000&from=${from}`);
+    for (const item of page.items) values += item.values.length;
+    [from, end] = [page.next, end || page.lastChosen];
+  }
+  assert.equal(values, streams * valuesOf(0, log).length);
+  return `${count(values)} values`;
+}
+
+/** A compaction after a deletion forces a round, once the pages are beyond the limits. */
+async function movePages(): Promise<string> {
+  await call(old, '/retention', 'PATCH', { keepInstances: 300, keepDays: 0 });
+  await fetch(`${old.url}/v1/groups/main/streams?name=${streamName(1)}`, { method: 'DELETE' });
+  await timeEach(2 * APPENDS, append);
+  await run(['compact']);
+  return `with a compaction; leaves ${diskUse(old)}; ${memoryUse(old)}`;
 }
 
 async function restore(): Promise<string> {
@@ -171,7 +205,7 @@ async function restore(): Promise<string> {
   return `${diskUse(restored)}; ${await start(restored)}`;
 }
 
-/** Adds a row to the table. The processor time is that of all servers and commands. */
+/** Adds a row to the table. The CPU time is that of all servers and commands. */
 async function step(name: string, work: () => Promise<string>): Promise<void> {
   const childrenMs = () => cpuMs([process]) - (process.cpuUsage().user + process.cpuUsage().system) / 1000;
   const [startedAt, usedMs] = [performance.now(), childrenMs()];
@@ -233,7 +267,7 @@ async function run(args: readonly string[], env: NodeProcess['settings'] = { PAX
 }
 
 function latencies(times: readonly number[]): string {
-  return `median ${ms(median(times))}, 99 % ${ms(quantile(times, 0.99))}, longest ${ms(quantile(times, 1))}`;
+  return `median ${ms(median(times))}, p99 ${ms(quantile(times, 0.99))}, longest ${ms(quantile(times, 1))}`;
 }
 
 function memoryUse({ pid }: NodeProcess): string {

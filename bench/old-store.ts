@@ -9,7 +9,7 @@ import type { StoreWrite } from '../src/engine/log-store.js';
 import { MEMBERSHIP_VARIABLE, variable } from '../src/engine/offline/new-cluster.js';
 import type { PeerAddress } from '../src/engine/ports.js';
 import { FEATURES } from '../src/features/index.js';
-import { MEMBERSHIP, packBatch } from '../src/state/format/batch.js';
+import { MEMBERSHIP, packBatch, SETTINGS } from '../src/state/format/batch.js';
 import type { Command } from '../src/state/format/command.js';
 import { LOG } from '../src/state/log.js';
 import { ReplicatedState } from '../src/state/replicated-state.js';
@@ -30,28 +30,40 @@ const INSTANCES_PER_FLUSH = 500;
 const SEGMENT_BYTES = 320 * 1024;
 const ORIGIN = 'old';
 
+export interface OldLog {
+  readonly streams: number;
+  /** Length of a text in each value of a stream. */
+  readonly textBytes: number;
+}
+
 export const streamName = (index: number): string => `account/${index}`;
 
 /** Returns the values that were written to a stream. They're half a year apart. */
-export function valuesOf(index: number, streams: number): object[] {
-  return Array.from({ length: VALUES_PER_STREAM }, (_, round) => ({ n: 1 + APPEND_EVERY * (round * streams + index) }));
+export function valuesOf(index: number, { streams, textBytes }: OldLog): object[] {
+  return Array.from({ length: VALUES_PER_STREAM }, (_, round) =>
+    eventAt(1 + APPEND_EVERY * (round * streams + index), textBytes),
+  );
 }
 
-export async function writeOldStore(directory: string, self: PeerAddress, streams: number): Promise<void> {
+function eventAt(instance: InstanceId, textBytes: number): object {
+  return { n: instance, ...(textBytes > 0 && { text: 'x'.repeat(textBytes) }) };
+}
+
+export async function writeOldStore(directory: string, self: PeerAddress, log: OldLog): Promise<void> {
   const store = new SegmentStore(new FileDisk(directory), { segmentBytes: SEGMENT_BYTES, preallocates: false });
   const { identity } = await store.open();
   const members = [{ ...self, role: 'voter', store: identity } as const];
   const state = new ReplicatedState({ gid: null, version: -1, members }, [], { features: new TableState(FEATURES) });
   const founding = commandOf(0, MEMBERSHIP, { op: 'found', gid: '0123456789abcdef', members });
   const ballot = { round: 1, node: self.id };
-  const last = streams * INSTANCES_PER_STREAM;
+  const last = log.streams * INSTANCES_PER_STREAM;
   const foundedAt = Date.now() - YEAR_MS;
   const writes: StoreWrite[] = [{ type: 'promise', ballot }];
   const flush = () => store.commit([{ group: MAIN, writes: writes.splice(0) }]);
   let checksum = CHECKSUM_START;
   for (let instance = 0; instance <= last; instance++) {
     const timeMs = Math.floor((instance / last) * YEAR_MS);
-    const command = instance === 0 ? founding : commandAt(instance, streams);
+    const command = instance === 0 ? founding : commandAt(instance, log);
     const batch = [[command], timeMs, foundedAt + timeMs] as const;
     const bytes = command.machine === STREAM ? valueFor(state, instance, ...batch) : packBatch(...batch);
     const value = { id: `${ORIGIN}/${instance}`, bytes };
@@ -71,11 +83,12 @@ export async function writeOldStore(directory: string, self: PeerAddress, stream
   await store.close();
 }
 
-function commandAt(instance: InstanceId, streams: number): Command {
-  const value = { n: instance };
-  if (instance % APPEND_EVERY !== 1) return commandOf(instance, LOG, value);
+function commandAt(instance: InstanceId, { streams, textBytes }: OldLog): Command {
+  // Otherwise the server would move the streams as soon as it starts.
+  if (instance === 2) return commandOf(instance, SETTINGS, { trimming: 'paused' });
+  if (instance % APPEND_EVERY !== 1) return commandOf(instance, LOG, { n: instance });
   const stream = streamName(Math.floor(instance / APPEND_EVERY) % streams);
-  return commandOf(instance, STREAM, { op: 'append', stream, value });
+  return commandOf(instance, STREAM, { op: 'append', stream, value: eventAt(instance, textBytes) });
 }
 
 function commandOf(sequence: number, machine: string, json: object): Command {
