@@ -75,11 +75,11 @@ function canVote(group: string, node: ClusterNode | undefined): boolean {
   return checks?.every(({ ok, code }) => ok || code === 'no-quorum' || code === 'catching-up') === true;
 }
 
-/** Returns the stream that holds the group's log, and the text that follows its name, or null. */
+/** Returns the oldest stream if streams are filling the store, and the text that follows its name, or null. */
 export function holderOf(group: string): { readonly name: string; readonly text: string } | null {
   const { heldBy = null, keptBytes = 0 } = statusOf(group) ?? {};
   if (heldBy === null) return null;
-  const text = `holds ${bytes(keptBytes)} of log, beyond the retention's limits. Delete or truncate it, or raise the limits.`;
+  const text = `holds the oldest of ${bytes(keptBytes)} of events, which are filling the store. Add space, or delete or truncate streams.`;
   return { name: heldBy, text };
 }
 

@@ -183,9 +183,9 @@ tests:
           - exp_labels: { severity: warning, job: p, instance: a, group: events }
             exp_annotations:
               summary: The store of a is more than 80% full, and group events keeps 3MiB of values. A full store refuses writes.
-              action: Add space, or run paxmesh status --group events for the commands that shorten its log. Lowering keepBytes does not help while a stream holds the log.
+              action: Add space, or run paxmesh status --group events for the commands that shorten its log. Lowering keepBytes does not help if live values of streams fill it.
 
-  - name: a stream that holds a log raises one alert with its name
+  - name: streams that fill a store raise one alert with the name of the oldest
     interval: 1m
     input_series:
       - { series: 'paxmesh_group_held_by{job="p", instance="a", group="events", stream="account/ada"}', values: 1x20 }
@@ -199,8 +199,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: p, group: events, stream: account/ada }
             exp_annotations:
-              summary: Stream account/ada holds the log of group events beyond the limits of its retention, so the log will grow until the store is full.
-              action: Delete or truncate the stream with paxmesh streams delete. If you need its events, raise the limits and make sure that the stores have space.
+              summary: The streams of group events are filling the store, and the oldest is account/ada. A full store refuses writes.
+              action: Add space, or delete or truncate streams with paxmesh streams delete.
 
   - name: a consumer that lags raises an alert, unless only a slow node says so
     interval: 1m
@@ -232,8 +232,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: p, group: main }
             exp_annotations:
-              summary: A stream holds the log of group main beyond the limits of its retention, so the log will grow until the store is full.
-              action: Delete or truncate the stream with paxmesh streams delete. If you need its events, raise the limits and make sure that the stores have space.
+              summary: The streams of group main are filling the store. A full store refuses writes.
+              action: Add space, or delete or truncate streams with paxmesh streams delete.
       - eval_time: 12m
         alertname: PaxmeshConsumerLags
         exp_alerts:

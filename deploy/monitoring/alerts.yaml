@@ -50,14 +50,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The store of {{ $labels.instance }} is more than 80% full, and group {{ $labels.group }} keeps {{ $value | humanize1024 }}B of values. A full store refuses writes.
-          action: Add space, or run paxmesh status --group {{ $labels.group }} for the commands that shorten its log. Lowering keepBytes does not help while a stream holds the log.
+          action: Add space, or run paxmesh status --group {{ $labels.group }} for the commands that shorten its log. Lowering keepBytes does not help if live values of streams fill it.
       - alert: PaxmeshStreamHoldsLog
         expr: max by (job, group, stream) (paxmesh_group_held_by) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: '{{ with $labels.stream }}Stream {{ . }}{{ else }}A stream{{ end }} holds the log of group {{ $labels.group }} beyond the limits of its retention, so the log will grow until the store is full.'
-          action: Delete or truncate the stream with paxmesh streams delete. If you need its events, raise the limits and make sure that the stores have space.
+          summary: 'The streams of group {{ $labels.group }} are filling the store{{ with $labels.stream }}, and the oldest is {{ . }}{{ end }}. A full store refuses writes.'
+          action: Add space, or delete or truncate streams with paxmesh streams delete.
       - alert: PaxmeshStateAlmostFull
         expr: paxmesh_state_bytes / paxmesh_state_bytes_max > 0.8
         for: 1m

@@ -5,7 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { Paxmesh } from '@paxmesh/client';
 
 const [name, address] = process.argv.slice(2);
-const stream = new Paxmesh({ group: 'bank' }).stream<Uint8Array>(`address/${name}`);
+const stream = new Paxmesh().stream<Uint8Array>(`address/${name}`);
 const keyFile = `${name}.key`; // in production, use a database or a key management service
 
 function encrypt(text: string): Uint8Array {

@@ -154,7 +154,7 @@ describe('a client command', () => {
     assert.match(stdout, /^group main: values-lost/m);
   });
 
-  test('names the stream that holds the log of a healthy group, and gives the advice for the store once', async () => {
+  test('names the oldest of the streams that fill the store of a healthy group, and gives the advice for the store once', async () => {
     const groupWith = (group: string, heldBy: string | null, advice: string) => {
       const store = { available: true, warnings: [`the store is nearly full (81 %); ${advice}`] };
       return { group, heldBy, keptBytes: 3 * 2 ** 20, halted: null, master: { node: 'a' }, members: [], store };
@@ -168,7 +168,7 @@ describe('a client command', () => {
     });
     const { stdout } = await paxmesh(['status', '--url', url]);
     assert.deepEqual(stdout.match(/nearly full.*/g), ['nearly full (81 %); delete the stream a\\x0ab']);
-    assert.match(stdout, /^group events: the stream a\\x0ab holds 3 MB of log/m);
+    assert.match(stdout, /^group events: streams are filling the store with 3 MB of log, and the oldest is a\\x0ab$/m);
   });
 
   test('resets a consumer with an idempotency key, so that a repeated request moves it only once', async () => {

@@ -10,7 +10,7 @@ describe('streams and consumers in the dashboard', () => {
   const served = servedNode();
   const append = (name: string) => send(served.node.url, 'POST', `/streams/${name}`, 1);
 
-  it('a stream that holds the log is named, and its page and consumer show when it was trimmed', async () => {
+  it('the oldest of the streams that fill a store is named, and its page and consumer show when it was trimmed', async () => {
     const { url } = served.node;
     await send(url, 'PUT', '/consumers/balances', { streamPrefix: 'account/' });
     await send(url, 'PUT', '/consumers/emails', { streamPrefix: 'user/' });
@@ -18,8 +18,17 @@ describe('streams and consumers in the dashboard', () => {
     await exceedRetention(url, { keepStreams: true });
     // A request can be under way while the log is trimmed.
     const { page, close } = await openTab(served.browser, url, /status of 410/);
+    // The store of this node is the disk of the machine, so its status only pretends to be full.
+    await page.route(/\/v1\/(groups(\/main)?|cluster)(\?|$)/, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({
+        response,
+        body: (await response.text()).replaceAll('"heldBy":null', '"heldBy":"account/ada"'),
+      });
+    });
     await page.getByRole('link', { name: 'Stream account/ada' }).click();
     await page.getByText('This stream holds').waitFor();
+    await page.unrouteAll({ behavior: 'wait' });
     await exceedRetention(url, { keepStreams: false });
     await page.getByText('All values up to revision 1 were deleted or trimmed.').waitFor();
     await append('account/ada');

@@ -31,7 +31,7 @@ test('the programs of docs/event-log.md compile strictly and print what it shows
       rmSync(join(cwd, 'ada.key'));
       assert.equal(await run(address, 'ada'), '(erased)\n');
 
-      const paxmesh = new Paxmesh({ urls: env['PAXMESH_URL'] ?? '', group: 'bank' });
+      const paxmesh = new Paxmesh({ urls: env['PAXMESH_URL'] ?? '' });
       assert.equal(await paxmesh.kv.get('balance/account/ada'), 25);
       await paxmesh.stream('account/bob').delete();
       for (let at = 0; at < EVENTS; at++) await paxmesh.stream(`account/${at % ACCOUNTS}`).append({ amount: 1 });
@@ -54,7 +54,7 @@ test('the programs of docs/event-log.md compile strictly and print what it shows
         });
         assert.deepEqual(await ended, [null, 'SIGKILL']);
         // The kill may come between the last commit and its line, so the next copy needs something to print.
-        const writer = new Paxmesh({ urls: env['PAXMESH_URL'] ?? '', group: 'bank' });
+        const writer = new Paxmesh({ urls: env['PAXMESH_URL'] ?? '' });
         await writer.stream('account/last').append({ amount: 0 });
         await writer.close();
       }

@@ -32,7 +32,7 @@ function Row({ item: { name, revision, instanceId } }: { readonly item: Stream }
     <tr>
       <th scope="row">
         <a href={hrefOfStream(name)}>{name}</a>{' '}
-        {status.value?.heldBy === name && <span class="tag">holds the log</span>}
+        {status.value?.heldBy === name && <span class="tag">oldest in a full store</span>}
       </th>
       <td class="number">{count(revision)}</td>
       <td class="number wide muted">{count(instanceId)}</td>
