@@ -80,6 +80,8 @@ export class StoreCapacity {
    * a file in reserve, and segments that are prepared. So deletes also work after another program has taken all free space.
    */
   #spentBytes = 0;
+  /** The part of that for moves that came while this store had nothing to lend. Their proposer only waits for its own trims. */
+  #overdrawnBytes = 0;
   #lastMeasured: Measured | null = null;
   #review: Timer | null = null;
 
@@ -186,6 +188,7 @@ export class StoreCapacity {
   /** Returns which kinds of commands still fit after `bytes` more are written. */
   roomFor(bytes: number): Room {
     if (this.hasRoomFor(bytes)) return ROOM.all;
+    this.#repayMoves();
     const above = this.#aboveLow;
     // Whatever was trimmed since doesn't count.
     const spent = above > 0 ? -above : Math.min(this.#spentBytes, LOG_FACTOR * this.#measured.logBytes);
@@ -209,6 +212,7 @@ export class StoreCapacity {
 
   /** Called for each entry of any group. `isMove`: it has a page of streams, and little else. */
   wrote(valueBytes: number, isMove = false): void {
+    this.#repayMoves();
     if (this.#aboveLow > 0) {
       this.#spentBytes = 0;
       return;
@@ -221,6 +225,14 @@ export class StoreCapacity {
     const end = portion * (ENDS.find((each) => spent < each * portion) ?? 0);
     const next = spent === 0 || end === this.lastReserveBytes ? spent : spent + valueBytes;
     this.#spentBytes = Math.max(spent, Math.min(next + ENTRY_BYTES, end));
+    if (isMove) this.#overdrawnBytes += this.#spentBytes - spent;
+  }
+
+  /** Without this, a node that trims later than the proposer would refuse the rest of the round, and stay full forever. */
+  #repayMoves(): void {
+    if (this.#overdrawnBytes === 0 || !this.canLend(0)) return;
+    this.#spentBytes -= this.#overdrawnBytes;
+    this.#overdrawnBytes = 0;
   }
 
   /** How much a process writes after the reserve has run low. */
