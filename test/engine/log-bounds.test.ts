@@ -20,7 +20,8 @@ function indexOf({ values = [700], keepInstances = 400, trimming = 'running', ..
     retention: { keepInstances, keepDays: 0, keepBytes: END, keepStreams: false, trimming },
     forgottenBefore,
     firstAfterRestore,
-    expiredBefore: (limits) => Math.max(forgottenBefore, END - Math.min(limits.keepInstances, limits.keepBytes)),
+    expiredBefore: (limits, bytesMax = Infinity) =>
+      Math.max(forgottenBefore, END - Math.min(limits.keepInstances, limits.keepBytes, bytesMax)),
     nextValue: (from) => Math.min(...values.filter((instance) => instance >= from)),
   };
 }

@@ -42,8 +42,8 @@ export interface LogIndex {
   readonly forgottenBefore: InstanceId;
   /** The first instance after the last restore of a backup, or -1. */
   readonly firstAfterRestore: InstanceId;
-  /** Returns the instance below which this retention keeps nothing. It's at least `forgottenBefore`. */
-  expiredBefore(retention: Retention): InstanceId;
+  /** Returns the instance below which this retention keeps nothing, in a log of at most `bytesMax`. It's at least `forgottenBefore`. */
+  expiredBefore(retention: Retention, bytesMax?: number): InstanceId;
   /** Returns an instance at or shortly before the first value from `from` on, or Infinity if there is none. */
   nextValue(from: InstanceId): InstanceId;
 }
@@ -105,8 +105,8 @@ export function logBounds(index: LogIndex, logStart: InstanceId, demands: LogDem
   const firstKept = Math.max(forgottenBefore, readsElsewhere ? Math.min(logStart, firstRetained) : logStart);
 
   const firstNeeded = Math.min(demands.fallback + 1, ...(demands.isShort ? [] : demands.holds));
-  const mustShrink = !isPaused && demands.bytesMax < retention.keepBytes;
-  const firstFitting = mustShrink ? index.expiredBefore({ ...retention, keepBytes: demands.bytesMax }) : firstRetained;
+  const mustShrink = !isPaused && demands.bytesMax < Infinity;
+  const firstFitting = mustShrink ? index.expiredBefore(retention, demands.bytesMax) : firstRetained;
   const { canCopy, firstOriginal } = demands;
   const evictBefore = Math.min(Math.max(firstFitting, firstKept), firstNeeded, canCopy ? firstOriginal : Infinity);
   const trimBefore = Math.min(evictBefore, firstValue, firstOriginal);

@@ -302,7 +302,7 @@ function indexOf(state: ReplicatedState): LogIndex {
     get firstAfterRestore() {
       return state.metadata.skipped.firstAfterRestore;
     },
-    expiredBefore: (retention) => state.expiredBefore(retention),
+    expiredBefore: (retention, bytesMax) => state.expiredBefore(retention, bytesMax),
     nextValue: (from) => state.nextValue(from),
   };
 }
