@@ -1,5 +1,6 @@
 // The values of one group that its retention keeps, and the rules about them. Checks only use HTTP and the bytes on the disks.
 import { type NodeProcess, pause } from '../cluster/node-process.js';
+import { KEEP_BYTES, MovedEvents } from './moved-events.js';
 import type { Operator, Reply } from './operator.js';
 
 export const STAYS_READABLE = 'kept values stay readable';
@@ -7,10 +8,12 @@ export const SURVIVES_ONE_DISK = 'one lost disk loses nothing';
 const READY_HAS_ALL = 'a ready server has all values';
 
 const MEGABYTE = 1024 * 1024;
-/** Together, they exceed the smallest `keepBytes`. */
-const FILLERS = 4;
-const FILLER = 'f'.repeat(300_000);
+/** Together, they exceed the smallest `keepBytes` by enough for a move. */
+const FILLERS = 5;
+const FILLER_BYTES = 300_000;
+const OLD_TRANSACTIONS = 6;
 const STREAM = 'account/ada';
+const OF_STREAM = `&streamPrefix=${STREAM}`;
 /** Until then, a voter may only have its vote for a value. */
 const SETTLE_MS = 1000;
 const READ_MS_MAX = 2000;
@@ -44,6 +47,10 @@ export class KeptValues {
   readonly #rule: string;
   /** Values that a majority has learned. */
   #settled: readonly Value[] = [];
+  /** Events that were moved into pages before the first value. */
+  #events: MovedEvents | null = null;
+  /** Whether the limits are too small for the values, so that all of them must be in the stream. */
+  #isOnlyStream = false;
   #count = 0;
   #isBusy = true;
   /** Reported at the end, because they often come before a loss, which matters more. */
@@ -64,11 +71,12 @@ export class KeptValues {
     operator.tell(`the values are in the group ${name}, on ${members?.join(' and ') ?? 'all servers'}`);
     if (name !== 'main') await operator.insist('a POST /groups', { name, members }, 409);
     const values = new KeptValues(operator, name, rule);
-    if (!operator.oneIn(4)) await trimLog(operator, values.path, members ?? operator.running);
+    if (!operator.oneIn(4)) values.#events = await trimLog(operator, name, members ?? operator.running);
     // Either the limits keep the values, so that a full server can give up its copy, or only a stream does.
-    const keepStreams = operator.oneIn(4);
-    if (keepStreams) await operator.insist(`a POST ${values.path}/streams/oldest`, {});
-    const retention = { keepStreams, keepBytes: (keepStreams ? 1 : 1024) * MEGABYTE };
+    const isOnlyStream = operator.oneIn(4);
+    values.#isOnlyStream = isOnlyStream;
+    const keepStreams = isOnlyStream || values.#events !== null;
+    const retention = { keepStreams, keepBytes: (isOnlyStream ? 1 : 1024) * MEGABYTE };
     operator.tell(`sets the retention to ${JSON.stringify(retention)}`);
     await operator.insist(`a PATCH ${values.path}/retention`, retention);
     return values;
@@ -92,7 +100,7 @@ export class KeptValues {
 
   async #writeOne(through: string, bytes: number): Promise<boolean> {
     const mark = `kept-${++this.#count};`;
-    const target = this.#operator.oneIn(2) ? 'proposals' : `streams/${STREAM}`;
+    const target = !this.#isOnlyStream && this.#operator.oneIn(2) ? 'proposals' : `streams/${STREAM}`;
     const call = `${through} POST ${this.path}/${target}`;
     // Twice, because a backup is cut into chunks, which may divide one.
     const { status, text } = await this.#operator.attempt(call, [mark.repeat(2).padEnd(bytes, 'v')]);
@@ -125,13 +133,31 @@ export class KeptValues {
   /** A server may be unable to answer, but must not say that a value is gone while a disk has it. */
   async read(id: string, value: Value, byRevision = this.#operator.oneIn(2)): Promise<Reply> {
     const { mark, instanceId, revision, losses } = value;
-    const what =
-      byRevision && revision !== undefined ? `streams/${STREAM}?from=${revision}&limit=1` : `instances/${instanceId}`;
+    const byId = this.#mayBeMoved(value) ? this.#page(value, 1) : `instances/${instanceId}`;
+    const what = byRevision && revision !== undefined ? `streams/${STREAM}?from=${revision}&limit=1` : byId;
     const reply = await this.#operator.attempt(`${id} GET ${this.path}/${what}`);
     const wasLost = losses % 2 === 1 || value.losses !== losses;
+    // A server that hasn't applied the instance yet returns an empty page.
+    const isBehind = reply.status === 200 && JSON.parse(reply.text).lastChosen < instanceId;
+    if (isBehind) return { ...reply, status: 503 };
     const isWrong = reply.status === 200 ? !reply.text.includes(mark) : reply.status === 410 && !wasLost;
     this.check(!isWrong && reply.status !== 500, () => `${id} answers ${describe(reply)} for ${what}`);
     return reply;
+  }
+
+  /** Returns the parameter without which a reader doesn't get values that were moved. */
+  get filter(): string {
+    return this.#isOnlyStream ? OF_STREAM : '';
+  }
+
+  /** A server that's short of space also moves values that are within the limits. */
+  #mayBeMoved({ revision }: Value): boolean {
+    const isShort = this.#events !== null && this.#operator.filled.size > 0;
+    return this.#isOnlyStream || (isShort && revision !== undefined);
+  }
+
+  #page(from: Value, limit: number): string {
+    return `instances?from=${from.instanceId}&limit=${limit}${this.#mayBeMoved(from) ? OF_STREAM : ''}`;
   }
 
   /** A backup may fail. Otherwise it has every value that was acknowledged before it began, and that a disk has. */
@@ -161,7 +187,7 @@ export class KeptValues {
       let last = '';
       const readAll = async (): Promise<boolean> => {
         for (const value of unread.values()) {
-          const page = await operator.attempt(`${id} GET ${this.path}/instances?from=${value.instanceId}&limit=1000`);
+          const page = await operator.attempt(`${id} GET ${this.path}/${this.#page(value, 1000)}`);
           for (const mark of marksIn(page.text)) unread.delete(mark);
           if (!unread.has(value.mark)) continue;
           const reply = await this.read(id, value, false);
@@ -175,6 +201,7 @@ export class KeptValues {
       this.check(isDone, () => `${id} doesn't return ${unread.size} of ${this.all.length} values: ${last}`);
     }
     await operator.untilReady(ids);
+    await this.#events?.verifyOn(ids);
     const [early] = this.#earlyStarts;
     operator.scene.check(early === undefined, `${READY_HAS_ALL}: ${early}`);
   }
@@ -228,16 +255,19 @@ export class KeptValues {
 
 /**
  * Ends the beginning of a group's log, so that new servers get a checkpoint first, and copy the values backward. `ids` are its servers.
- * The caller must set the retention afterwards.
+ * Returns events from before that point, which are in pages now. The caller must set the retention afterwards.
  */
-export async function trimLog(operator: Operator, path: string, ids: readonly string[]): Promise<void> {
-  const [id] = ids;
+export async function trimLog(operator: Operator, group: string, ids: readonly string[]): Promise<MovedEvents> {
+  const [id = ''] = ids;
+  const events = new MovedEvents(operator, group);
   operator.tell('the log is trimmed');
-  await operator.insist(`${id} PATCH ${path}/retention`, { keepBytes: MEGABYTE });
-  for (let count = 0; count < FILLERS; count++) await operator.insist(`${id} PUT ${path}/kv/filler`, [count, FILLER]);
-  await operator.insist(`${id} DELETE ${path}/kv/filler`);
-  await takeCheckpoints(operator, path, ids);
+  await operator.insist(`${id} PATCH ${events.path}/retention`, { keepBytes: KEEP_BYTES });
+  await events.writeMany(id, OLD_TRANSACTIONS);
+  await events.writeGarbage(id, FILLERS, FILLER_BYTES);
+  await takeCheckpoints(operator, events.path, ids);
+  await events.untilMoved(ids);
   await pause(SETTLE_MS);
+  return events;
 }
 
 export async function takeCheckpoints(operator: Operator, path: string, ids: readonly string[]): Promise<void> {

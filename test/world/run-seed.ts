@@ -11,6 +11,8 @@ import { WORKLOADS } from './workloads/index.js';
 
 const BUSY_MS = 20_000;
 const LEASES_MS = [1000, 2000, 10_000, 60_000];
+/** With small pages and gains, a few events take many moves. The last entry leaves the defaults. */
+const GROUP_LIMITS = [{ pageBytes: 600, moveGainBytesMin: 20_000 }, { pageBytes: 4000, moveGainBytesMin: 100_000 }, {}];
 
 export interface Report {
   readonly workload: string;
@@ -60,6 +62,7 @@ async function runOnce(
   world.turnWatch = turnWatch;
   simulation.nodes.diskBytes = workload.diskBytes ?? Number.POSITIVE_INFINITY;
   simulation.nodes.goneMs = workload.goneMs ?? GONE_MS;
+  simulation.nodes.groupLimits = GROUP_LIMITS[seed % GROUP_LIMITS.length] ?? {};
   let scene: Scene | null = null;
   let failure: Report['failure'] = null;
   try {

@@ -11,6 +11,7 @@
 import { GONE_MS } from '../../../src/engine/limits.js';
 import { MAIN } from '../../../src/state/system/groups.js';
 import { trimLog } from '../kept-values.js';
+import type { MovedEvents } from '../moved-events.js';
 import { Operator } from '../operator.js';
 import type { Scene, Workload } from '../scene.js';
 import { NEW_CLUSTERS, PROCEDURES } from './procedures.js';
@@ -43,7 +44,7 @@ export async function runOperations(
   const operator = new Operator(scene);
   const site = await Site.takeOver(operator, settings);
   const values = new Values(site);
-  await prepare(site, values);
+  const events = await prepare(site, values);
   for (let left = count; left > 0; left--) {
     // Only the operations that follow can show what's wrong with a new cluster, so it's more likely to come first.
     const name = operator.pick(
@@ -59,13 +60,14 @@ export async function runOperations(
     await site.restartAll();
     await values.untilComplete();
     await values.readAll();
+    await events?.verifyOn(site.ids);
     if (left > 1) for (const group of [MAIN, GROUP]) await values.write(group, LATER_BYTES);
   }
   values.checkStatusWasTrue();
 }
 
-/** Keeps what the workload has left, and adds a group and more values. */
-async function prepare(site: Site, values: Values): Promise<void> {
+/** Keeps what the workload has left, and adds a group and more values. Returns the events that this group has in pages, if any. */
+async function prepare(site: Site, values: Values): Promise<MovedEvents | null> {
   const { operator } = site;
   const { simulation } = operator.scene;
   const prefersCheckpoints = !operator.oneIn(4);
@@ -86,9 +88,10 @@ async function prepare(site: Site, values: Values): Promise<void> {
   const members = operator.oneIn(5) ? undefined : operator.shuffled(site.ids).slice(0, operator.pick([1, 1, 2, 3, 3]));
   operator.tell(`adds the group ${GROUP} on ${members?.join(' and ') ?? 'all servers'}`);
   await site.insist('POST /groups', { name: GROUP, members }, 409);
-  if (!operator.oneIn(4)) await trimLog(operator, `/groups/${GROUP}`, members ?? site.ids);
+  const events = operator.oneIn(4) ? null : await trimLog(operator, GROUP, members ?? site.ids);
   await site.insist(`PATCH /groups/${GROUP}/retention`, KEEP_ALL);
   if (operator.oneIn(3)) await site.insist(`PUT /groups/${GROUP}/kv/large`, ['s'.repeat(STATE_BYTES)]);
   await values.write(MAIN, operator.pick(FIRST_BYTES));
   await values.write(GROUP, operator.pick(FIRST_BYTES));
+  return events;
 }

@@ -131,7 +131,7 @@ async function followAll(operator: Operator, values: KeptValues, id: string): Pr
   let text = '';
   let from = values.all[0]?.instanceId;
   await operator.until(`the feed of ${id} reaches the end of the log`, async () => {
-    const call = `${id} GET ${values.path}/events?from=${from}`;
+    const call = `${id} GET ${values.path}/events?from=${from}${values.filter}`;
     const signal = AbortSignal.timeout(FEED_MS);
     const response = await operator.servers.send(call, undefined, undefined, signal).catch(() => null);
     if (response === null) return false;

@@ -1,10 +1,10 @@
 // A stream is deleted while a backup is being downloaded. The backup must still have all its values, and may only fail if the disks are
 // nearly full. The servers trim the stream when the download has ended, even if the client has given up or stalled.
 import { pause } from '../../cluster/node-process.js';
-import { marksIn } from '../kept-values.js';
+import { marksIn, trimLog } from '../kept-values.js';
+import { KEEP_BYTES } from '../moved-events.js';
 import { withOwnFaults } from '../operator.js';
 
-const KEEP_BYTES = 1024 * 1024;
 /** Together, the values exceed what the connections can buffer. */
 const VALUES = 20;
 const VALUE_BYTES = 200_000;
@@ -19,7 +19,8 @@ export const downloads = withOwnFaults(async (operator) => {
   // The backup comes from a, so it has to fetch the group from another server in the second case.
   const members = [...operator.pick(['abc', 'bc'])];
   await operator.insist('a POST /groups', { name: 'acme', members }, 409);
-  await operator.insist(`b PATCH ${PATH}/retention`, { keepBytes: KEEP_BYTES });
+  // These hold the log, so the servers can only trim the stream after moving them again.
+  const events = await trimLog(operator, 'acme', members);
   for (let count = 0; count < VALUES; count++) {
     // The mark is repeated, because the end of a chunk may divide it.
     await operator.insist(`b POST ${PATH}/streams/orders`, [`kept-${count};`.repeat(2).padEnd(VALUE_BYTES, 'v')]);
@@ -56,4 +57,5 @@ export const downloads = withOwnFaults(async (operator) => {
     await operator.until(`${id} trims the stream after the backup`, isTrimmed);
   }
   client.abort();
+  await events.verifyOn(members);
 });

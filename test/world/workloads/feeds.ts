@@ -1,6 +1,7 @@
 // A feed or watch that stays open gets every commit, even on a node that is cut off or can't use its store. A node without links sends
 // no bookmarks.
 import { pause } from '../../cluster/node-process.js';
+import { trimLog } from '../kept-values.js';
 import { type Operator, readFeed, withOwnFaults } from '../operator.js';
 
 const RULE = 'an open feed gets every commit';
@@ -9,6 +10,7 @@ const LATE_MS_MAX = 22_000;
 /** A node has noticed by then that its links are silent. */
 const NOTICED_MS = 2000;
 const FAULT_MS_MAX = 45_000;
+const KEEP_BYTES = 1024 ** 3;
 const FEEDS = ['events?from=now', 'kv?prefix=k/&watch=true', 'streams/orders?from=now&watch=true'];
 
 interface Write {
@@ -112,6 +114,9 @@ export const feeds = withOwnFaults(async (operator) => {
     for (; ; await pause(1000)) check(LATE_MS_MAX);
   });
 
+  // The first values of the stream are moved while the feeds are open.
+  const events = await trimLog(operator, group, (group !== 'main' && members) || operator.running.slice(0, 3));
+  await operator.insist(`a PATCH ${events.path}/retention`, { keepBytes: KEEP_BYTES });
   for (let left = 1 + scene.random.below(2); left > 0; left--) {
     await operator.wait(5000);
     await fault(operator, alone);
@@ -122,4 +127,5 @@ export const feeds = withOwnFaults(async (operator) => {
   scene.check(writes.length > 0, 'nothing was written');
   scene.check(open.size === operator.running.length * FEEDS.length, `only ${open.size} feeds are open in the end`);
   scene.check(blind.length === 0, `${RULE}: ${blind[0]} got a bookmark while its node had no links`);
+  await events.verifyOn(operator.running);
 });

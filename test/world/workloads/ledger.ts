@@ -1,7 +1,10 @@
 // No revision is used twice, no value of a stream is trimmed, and consumers count each value once, although their processes die,
 // freeze and lose their locks in the middle of a batch.
+import { MAIN } from '../../../src/state/system/groups.js';
 import { Ledger, LOCK_TTL_MS, runConsumers, SHORT_RETENTION } from '../../cluster/ledger.js';
 import { pause } from '../../cluster/node-process.js';
+import { trimLog } from '../kept-values.js';
+import { Operator } from '../operator.js';
 import type { Workload } from '../scene.js';
 
 export const ledger: Workload = async (scene) => {
@@ -39,7 +42,11 @@ export const ledger: Workload = async (scene) => {
   scene.clients(1, 'archiver', (paxmesh) => bank.truncate(paxmesh));
   scene.clients(1, 'auditor', (paxmesh) => bank.audit(paxmesh));
   await scene.quiet();
+  await scene.ask((paxmesh) => bank.verify(paxmesh));
 
+  // Faults can leave too little garbage for a move.
+  const operator = new Operator(scene);
+  await trimLog(operator, MAIN, operator.running);
   await scene.ask(async (paxmesh) => {
     await bank.verify(paxmesh);
     const { instanceId } = await paxmesh.stream('rare/1').append(1);
