@@ -11,8 +11,8 @@ import { throwUnlessOutage } from './ledger.js';
 import { pause } from './node-process.js';
 
 export const UNCHANGED = 'every live event stays readable';
-export const NEVER_SILENT = 'a consumer never misses events in silence';
-export const ONLY_LAST_MARK = 'beyond the limits, only the last mark of a deleted stream is left';
+const NEVER_SILENT = 'a consumer never misses events in silence';
+const ONLY_LAST_MARK = 'beyond the limits, only the last mark of a deleted stream is left';
 
 export const ALL = 'event/';
 /** These streams are never deleted or truncated. */
@@ -58,7 +58,7 @@ type Check = (holds: boolean, message: string) => void;
 /** Returns the ids of the events whose value or metadata is in this text. */
 export const eventsIn = (text: string): ReadonlySet<string> => new Set(text.match(/event\/[a-z\d/]+@\d+;/g));
 
-export const idOf = ({ stream, revision }: Pick<Shown, 'stream' | 'revision'>): string => `${stream}@${revision};`;
+const idOf = ({ stream, revision }: Pick<Shown, 'stream' | 'revision'>): string => `${stream}@${revision};`;
 
 /** Runs `work` with a client that only talks to this server. An ordinary one would hide its mistakes by asking another. */
 export async function through<Result>(

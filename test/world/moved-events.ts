@@ -5,7 +5,7 @@ import { Events, through } from '../cluster/events.js';
 import { OPS } from '../cluster/servers.js';
 import type { Operator } from './operator.js';
 
-export const IS_MOVED = 'old events are moved, and the log is trimmed past them';
+const IS_MOVED = 'old events are moved, and the log is trimmed past them';
 /** The smallest `keepBytes`. */
 export const KEEP_BYTES = 1024 * 1024;
 
