@@ -89,6 +89,30 @@ test('a node with an old copy does not vote while the report of its peer is lost
   await cluster.until('the report has arrived', () => oldCopy.test(problems(cluster, node)));
 });
 
+test('a node with an old copy takes no part in a read while the report of its peer is lost', async () => {
+  const cluster = await Cluster.start();
+  const { master, others } = cluster;
+  const [node = '', away = ''] = others;
+  cluster.kill(node);
+  const putBack = cluster.copyDisk(node);
+  await cluster.startNode(node);
+  await cluster.run(2000);
+
+  // The third node keeps running, so it has no open vote that a read would have to wait for.
+  cluster.mute(away);
+  await write(cluster, master, 1);
+  cluster.kill(master);
+  cluster.kill(node);
+  putBack();
+
+  cluster.isLost = ({ to, message }) => to === node && message.type === 'position';
+  cluster.reconnect(away);
+  await cluster.startNode(node);
+  await cluster.run(100);
+  for (const id of [away, node])
+    await assert.rejects(cluster.result(cluster.group(id).machines.barrier({})), PaxmeshError);
+});
+
 test('nodes that are killed and started again keep their votes', async () => {
   const cluster = await Cluster.start({ leaseMs: 1000 });
   for (let round = 0; round < 3; round++) {

@@ -6,7 +6,7 @@ import { type Ballot, compareBallots, maxBallot, NO_BALLOT } from '../../../core
 import type { InstanceId, NodeId, StoreId } from '../../../core/ids.js';
 import type { Message } from '../../../core/message.js';
 import { sharedMoment } from '../../loop/deadlines.js';
-import type { MachineReport, Position, PositionReport } from '../../messages.js';
+import type { MachineReport, PeerMessage, Position, PositionReport } from '../../messages.js';
 import type { PeerHello } from '../../ports.js';
 import type { GroupComponents } from '../group-components.js';
 
@@ -75,9 +75,9 @@ export class PeerPositions {
 
   /**
    * Returns whether a message may be used. Until its sender has reported what it remembers about this node, the message
-   * could lead to a vote that contradicts a forgotten one. The report can get lost, so this node requests it again.
+   * could lead to a vote that contradicts a forgotten one, or to a read that misses it. The report can get lost, so this node requests it again.
    */
-  mayUse(from: NodeId, { type }: Message): boolean {
+  mayUse(from: NodeId, { type }: Pick<PeerMessage, 'type'>): boolean {
     // Chosen values are safe to learn, and to teach.
     if (from === this.#group.self || type === 'ask' || type === 'teach') return true;
     if (this.#reported.has(from)) return true;
