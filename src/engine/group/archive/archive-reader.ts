@@ -63,11 +63,14 @@ export class ArchiveReader {
     return range !== null && range.first <= id && id < range.end;
   }
 
-  /** Whether this instance is trimmed, although by this node's state streams need it. It might not know the last moves. */
+  /**
+   * Whether this instance is trimmed, and so is a part that streams need by this node's state. It might not know the last moves then. A gap
+   * from an earlier instance would be wrong, too, because it would send its reader past the moved values.
+   */
   mayBeMoved(id: InstanceId): boolean {
     const { keptLog, replicated } = this.#group;
     const number = replicated.metadata.skipped.numberOf(id);
-    return number < keptLog.firstKept && number >= replicated.firstOfStreams() && !this.has(id);
+    return Math.max(number, replicated.firstOfStreams()) < keptLog.firstKept && !this.has(id);
   }
 
   /** Resolves when this node knows every move for which any node has trimmed its log so far. Throws like a linearizable read. */
