@@ -43,9 +43,33 @@ const staleReads: Draw = (swarm, random) => ({
   drift: 0.05,
 });
 
-const withOnly =
-  (values: Plan['values']): Draw =>
-  (swarm, random) => ({ ...shortLog(swarm, random), ...stateClients(random), nodes: 3, values });
+/** Streams among changes of keys, with pages of a few values. Other faults are often rare, because rounds need a log that grows. */
+const withStreams: Draw = (swarm, random) => {
+  const base = shortLog(quiet(swarm), random);
+  const isRough = random.below(4) === 0;
+  const takesTurns = random.below(2) === 0;
+  return {
+    ...base,
+    ...(isRough
+      ? {}
+      : { crashBeforeSave: 0, crashAfterSave: 0, saveFailsBefore: 0, saveFailsAfter: 0, crashAtBlock: 0 }),
+    ...movingValues(random),
+    nodes: 3,
+    clients: 3,
+    thinkMs: random.between(20, 60),
+    localShare: 0.8,
+    leaseMs: 1000,
+    subscribers: 1,
+    heals: random.next() < 0.3,
+    durationMs: random.between(2000, 3500),
+    keepInstances: 6 + random.below(12),
+    ballast: 0,
+    turnMs: takesTurns ? random.between(700, 1500) : 0,
+    isolateEveryMs: takesTurns ? 0 : random.between(1500, 4000),
+    crashEveryMs: random.below(2) === 0 ? random.between(1000, 3000) : 0,
+    interruptsCopy: random.below(3) === 0 ? 0.5 : 0,
+  };
+};
 
 const DRAWS = {
   swarm: (swarm, random) => ({
@@ -315,14 +339,51 @@ const DRAWS = {
     namingFails: random.between(0.02, 0.4),
     machineThrows: random.next() < 0.3 ? random.between(0.002, 0.03) : 0,
   }),
-  'only-commands': withOnly('commands'),
-  'only-streams': withOnly('streams'),
+  'only-commands': (swarm, random) => ({
+    ...shortLog(swarm, random),
+    ...stateClients(random),
+    nodes: 3,
+    values: 'commands',
+  }),
+  'only-streams': (swarm, random) => {
+    const base = withStreams(swarm, random);
+    // An interrupted copy can cost a disk, too.
+    return base.interruptsCopy > 0 ? base : { ...base, ...diskDamage(random) };
+  },
+  'streams-on-full-disks': (swarm, random) => ({
+    ...withStreams(swarm, random),
+    fullDiskEveryMs: random.between(800, 2500),
+  }),
+  // One node finds damaged pages and originals. The others are often away, so some of those were the last copies.
+  'streams-on-damaged-disks': (swarm, random) => ({
+    ...withStreams(swarm, random),
+    damageEveryMs: random.between(500, 1500),
+    interruptsCopy: 0,
+  }),
+  // Pages are lost for good, unless a node that was away still has the originals.
+  'lost-pages': (swarm, random) => ({
+    ...withStreams(swarm, random),
+    pageLossEveryMs: random.between(200, 600),
+    turnMs: random.between(700, 1500),
+    isolateEveryMs: 0,
+    interruptsCopy: 0,
+    heals: random.next() < 0.6,
+  }),
+  'streams-and-members': (swarm, random) => ({
+    ...withStreams(swarm, random),
+    spares: 2,
+    membersEveryMs: random.between(200, 600),
+    wipeEveryMs: random.below(2) === 0 ? random.between(300, 1000) : 0,
+    readmits: 0.3,
+    interruptsCopy: 0,
+    echoes: false,
+    drainEveryMs: 0,
+  }),
   // Nodes take turns to be away, so few disks have a value, and a fault follows when one of them has installed a checkpoint.
   'interrupted-copies': (swarm, random) => ({
     ...shortLog(quiet(swarm), random),
     nodes: 3,
-    values: random.below(2) === 0 ? 'commands' : 'streams',
-    clients: 6,
+    ...(random.below(2) === 0 ? { values: 'commands', clients: 6 } : { ...movingValues(random), clients: 3 }),
     localShare: 1,
     heals: random.next() < 0.3,
     durationMs: random.between(3000, 5000),
@@ -500,6 +561,20 @@ function changingMembers(swarm: Plan, random: Random): Plan {
 
 function stateClients(random: Random): Pick<Plan, 'stateClients' | 'stateThinkMs' | 'clients' | 'subscribers'> {
   return { stateClients: 2 + random.below(3), stateThinkMs: random.between(10, 40), clients: 1, subscribers: 1 };
+}
+
+function movingValues(random: Random): Partial<Plan> {
+  return {
+    values: 'streams',
+    // Each command has an idempotency key, so a small table would refuse nearly all of them.
+    keysMax: 1_000_000,
+    pageBytes: Math.ceil(random.between(200, 2000)),
+    moveGainBytesMin: Math.ceil(random.between(1, 2000)),
+    interruptsMove: random.below(2) === 0 ? 0.8 : 0,
+    dropsStreams: random.below(4) === 0 ? 0.2 : 0,
+    stateClients: 3,
+    stateThinkMs: random.between(20, 80),
+  };
 }
 
 /** Nodes that were isolated find that the entries they missed are trimmed. */

@@ -47,7 +47,13 @@ const { stackTraceLimit } = Error;
 Error.stackTraceLimit = 0;
 const started = performance.now();
 const totals = { events: 0, instances: 0, installs: 0, virtualMs: 0 };
-const sums = { calls: {} as Counts, requests: {} as Counts, reads: {} as Counts, changes: {} as Counts };
+const sums = {
+  calls: {} as Counts,
+  requests: {} as Counts,
+  reads: {} as Counts,
+  changes: {} as Counts,
+  streams: {} as Counts,
+};
 let seeds = 0;
 let failed = 0;
 for (let seed = first; seed < first + count; seed++) {
@@ -78,7 +84,7 @@ async function explain(seed: number, profile: Profile, failure: NonNullable<Repo
   print(`  replay it at commit ${commit()} with: npm run sim -- --seed ${seed} --profile ${profile}`);
 }
 
-function add({ steps, chosen, installs, virtualMs, calls, orders, reads, changes }: Report): void {
+function add({ steps, chosen, installs, virtualMs, calls, orders, reads, changes, streams }: Report): void {
   totals.events += steps;
   totals.instances += chosen;
   totals.installs += installs;
@@ -88,6 +94,7 @@ function add({ steps, chosen, installs, virtualMs, calls, orders, reads, changes
     [sums.requests, orders],
     [sums.reads, reads],
     [sums.changes, changes],
+    [sums.streams, streams],
   ] as const) {
     for (const [name, number] of Object.entries(counts)) sum[name] = (sum[name] ?? 0) + number;
   }
@@ -110,6 +117,7 @@ function printTotals(): void {
   print(`  reads: ${inWords(sums.reads)}`);
   print(`  administrative requests: ${inWords(sums.requests)}`);
   print(`  membership changes: ${inWords(sums.changes)}`);
+  print(`  streams: ${inWords(sums.streams)}`);
 }
 
 function inWords(counts: Counts): string {

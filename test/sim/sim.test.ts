@@ -19,6 +19,12 @@ const PROFILES: readonly Profile[] = [
   'broken-disks',
 ];
 
+/** Few seeds move values early or restore any. `npm run sim -- --profile NAME --seed N` shows what a seed does. */
+const MOVING_SEEDS: readonly (readonly [number, Profile])[] = [
+  [9, 'lost-pages'],
+  [23, 'streams-on-full-disks'],
+];
+
 for (const [index, profile] of PROFILES.entries()) {
   test(`no invariant is violated in profile ${profile}`, async () => {
     // Every fourth seed passes all messages through the codec of the mesh.
@@ -32,6 +38,17 @@ for (const [index, profile] of PROFILES.entries()) {
     assert.ok(again.lines.length > 0, 'a transcript');
   });
 }
+
+test('values of streams are moved, moved again, dropped, lost and restored', async () => {
+  const sums = new Map<string, number>();
+  for (const [seed, profile] of MOVING_SEEDS) {
+    const { failure, streams } = await runSeed({ seed, profile });
+    assert.equal(failure, null);
+    for (const [name, count] of Object.entries(streams)) sums.set(name, (sums.get(name) ?? 0) + count);
+  }
+  assert.ok(sums.has('moves'));
+  for (const [name, sum] of sums) assert.ok(sum > 0, `no ${name}`);
+});
 
 test('a failing seed is printed with its transcript and how to replay it', async () => {
   const mutant = MUTANTS.find(({ name }) => name === 'messages leave before the flush');

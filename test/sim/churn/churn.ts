@@ -134,6 +134,7 @@ class Churn {
       changes: {},
       reads: { linearizable: 0, local: 0 },
       installs: 0,
+      streams: {},
       failure: this.#failure,
       lines: this.#trace.lines,
     };

@@ -2,6 +2,7 @@
 import { CORE_MUTANTS } from './core-mutants.js';
 import { ENGINE_MUTANTS } from './engine-mutants.js';
 import { LAST_COPY_MUTANTS } from './last-copy-mutants.js';
+import { MOVE_MUTANTS } from './move-mutants.js';
 import type { Mutant } from './mutant.js';
 import { RARE_MUTANTS } from './rare-mutants.js';
 import { RECOVERY_MUTANTS } from './recovery-mutants.js';
@@ -20,4 +21,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...RARE_MUTANTS,
   ...LAST_COPY_MUTANTS,
   ...RECOVERY_MUTANTS,
+  ...MOVE_MUTANTS,
 ];

@@ -333,6 +333,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/engine/old-copy.test.ts',
     'a node with an old copy does not vote while the report of its peer is lost',
   ),
+  scripted(
+    'an old copy confirms a read before its peer has reported',
+    { 'read-requests-wait-for-reports': always },
+    'test/engine/old-copy.test.ts',
+    'a node with an old copy takes no part in a read while the report of its peer is lost',
+  ),
+  scripted(
+    'an old copy answers a read before its peer has reported',
+    { 'read-replies-wait-for-reports': always },
+    'test/engine/old-copy.test.ts',
+    'a node with an old copy takes no part in a read while the report of its peer is lost',
+  ),
   // The answer to forward 3 of a dead process was taken for the answer to forward 3 of the next one.
   scripted(
     'every process numbers its forwards from 0',

@@ -1,0 +1,326 @@
+// A second implementation of streams, of the places of their values, and of the positions of consumers. It follows the log, and checks
+// each move as it's chosen. It shares only the formats of batches, moves and pages with src/state.
+import { isDeepStrictEqual } from 'node:util';
+import type { InstanceId, NodeId } from '../../../src/core/ids.js';
+import { pageIn, readValue, streamValuesIn } from '../../../src/state/format/batch.js';
+import { type IdRange, isHole, rangeOfPage, readPage } from '../../../src/state/format/stream-page.js';
+import type { StreamValue } from '../../../src/state/format/stream-values.js';
+import { readMove } from '../../../src/state/stream-archive.js';
+import { demand } from '../violation.js';
+
+export type StreamOrder = { readonly stream: string } & (
+  | { readonly op: 'append'; readonly value: string; readonly ttlMs?: number; readonly metadata?: object }
+  | { readonly op: 'truncate'; readonly before: number; readonly instance: InstanceId }
+  | { readonly op: 'delete' }
+);
+
+export type ConsumerOrder = { readonly name: string } & (
+  | { readonly op: 'create'; readonly streamPrefix: string; readonly instance: InstanceId }
+  | { readonly op: 'reset'; readonly instance: InstanceId }
+  | { readonly op: 'save'; readonly cursor: string }
+);
+
+/** The `place` counts the values of all streams in the instance. */
+export interface Position {
+  readonly instance: InstanceId;
+  readonly place: number;
+}
+
+export interface ModelValue extends Position {
+  readonly index: number;
+  readonly stream: string;
+  readonly revision: number;
+  readonly valueJson: string;
+  readonly metadataJson: string | null;
+  readonly isMark: boolean;
+  readonly wallMs: number;
+  /** The instance in which it was deleted or truncated, or Infinity. A mark dies with the next deletion. */
+  diedAt: InstanceId;
+  /** The instances that have it: its own, and then pages. */
+  readonly copies: InstanceId[];
+  /** The newest page for its range records a hole there. */
+  isInHole: boolean;
+  /** The last page that has brought it back from an older copy, or -1. */
+  restoredAt: InstanceId;
+}
+
+export interface ConsumerStart extends Position {
+  /** The instance in which it was created or reset, and the end of the archive at that time. */
+  readonly startedAt: InstanceId;
+  readonly movedBefore: InstanceId;
+}
+
+/** The command that is being applied. */
+export interface Moment {
+  readonly instance: InstanceId;
+  readonly index: number;
+  readonly timeMs: number;
+  readonly wallMs: number;
+}
+
+/** The error code of a command, or its result. */
+export interface Effect {
+  readonly code: string | null;
+  readonly result: unknown;
+}
+
+interface Stream {
+  readonly values: ModelValue[];
+  exists: boolean;
+  expiresAtMs: number;
+}
+
+const refused = (code: string): Effect => ({ code, result: null });
+const DONE: Effect = { code: null, result: null };
+
+export class StreamsModel {
+  /** What the clients have sent, by the number of the command. */
+  readonly orders = new Map<number, StreamOrder | ConsumerOrder>();
+  /** In the order of the log. */
+  readonly values: ModelValue[] = [];
+  /** By the ETag of a consumer's row. */
+  readonly positions = new Map<string, ConsumerStart>();
+  readonly counts = {
+    moves: 0,
+    'early moves': 0,
+    'moves of pages': 0,
+    'dropped values': 0,
+    'values in holes': 0,
+    'restored values': 0,
+  };
+  /** No move has ended later. */
+  movedBefore: InstanceId = 0;
+  /** The last instance with a move. */
+  movedAt: InstanceId = -1;
+  /** No retention so far has ended any later instance. */
+  expiredBefore: InstanceId = 0;
+  /** Returns a member whose disk has the instance from which the group reads this value. Set by the checker that sees the disks. */
+  holderOf: (value: ModelValue) => NodeId | null = () => null;
+  readonly #where: string;
+  /** A full store may move values that the limits still keep. */
+  readonly #mayMoveEarly: boolean;
+  readonly #streams = new Map<string, Stream>();
+  readonly #etags = new Map<string, string>();
+  readonly #dropped = new Set<ModelValue>();
+  #retention = { keepInstances: Number.POSITIVE_INFINITY, keepStreams: true };
+  /** Earlier values have expired while `keepStreams` was off. Earlier marks can go, too, if no live value comes before them. */
+  #abandonedBefore: InstanceId = 0;
+  #owed: readonly ModelValue[] | null = [];
+  /** The number of values before the present instance. */
+  #placedBefore = 0;
+
+  constructor(group: string, mayMoveEarly: boolean) {
+    this.#where = group;
+    this.#mayMoveEarly = mayMoveEarly;
+  }
+
+  /** The values that the group must keep, in order. */
+  get owed(): readonly ModelValue[] {
+    this.#owed ??= this.values.filter((value) => this.isOwed(value));
+    return this.#owed;
+  }
+
+  isOwed({ diedAt, instance }: ModelValue): boolean {
+    return diedAt === Infinity && instance >= this.#abandonedBefore;
+  }
+
+  /** Returns all values and marks that a stream ever had. Revision 1 comes first. */
+  valuesOf(stream: string): readonly ModelValue[] {
+    return this.#streams.get(stream)?.values ?? [];
+  }
+
+  setRetention(patch: object): void {
+    Object.assign(this.#retention, patch);
+  }
+
+  /** Called after the commands of each instance. `used`: the instances with commands of clients. */
+  end(instance: InstanceId, bytes: Uint8Array, used: readonly InstanceId[]): void {
+    const added = this.values.slice(this.#placedBefore);
+    const logged = streamValuesIn(bytes);
+    demand(
+      added.length === logged.length && added.every((value, at) => isSame(value, logged[at])),
+      'same-state',
+      () => `${this.#where}/${instance} has other values of streams than ${added.map(nameOf)}`,
+    );
+    this.#placedBefore = this.values.length;
+    const { keepInstances, keepStreams } = this.#retention;
+    this.expiredBefore = Math.max(this.expiredBefore, used[used.length - keepInstances] ?? 0);
+    const oldest = this.values.find(({ diedAt, isMark }) => diedAt === Infinity && !isMark)?.instance ?? instance + 1;
+    this.#abandonedBefore = Math.max(this.#abandonedBefore, oldest, keepStreams ? 0 : this.expiredBefore);
+    this.#owed = null;
+  }
+
+  apply(number: number, moment: Moment): Effect {
+    const order = this.orders.get(number);
+    demand(order !== undefined, 'validity', () => `${this.#where}: command ${number} is not for streams`);
+    if ('name' in order) return this.#applyToConsumer(order, moment);
+    const stream = this.#streams.get(order.stream) ?? { values: [], exists: false, expiresAtMs: Infinity };
+    this.#streams.set(order.stream, stream);
+    if (order.op === 'append') {
+      const metadataJson = order.metadata === undefined ? null : JSON.stringify(order.metadata);
+      this.#add(order.stream, stream, { valueJson: JSON.stringify(order.value), metadataJson, isMark: false }, moment);
+      stream.expiresAtMs = moment.timeMs + (order.ttlMs ?? Infinity);
+    } else if (!stream.exists) return refused('key-not-found');
+    else if (order.op === 'delete') this.#delete(order.stream, stream, moment);
+    else if (order.before > stream.values.length + 1) return refused('precondition-failed');
+    else kill(stream.values.slice(0, order.before - 1), moment, false);
+    return { code: null, result: { revision: stream.values.length } };
+  }
+
+  /** The engine deletes expired streams. It can leave some for later, so the batch has to say which. */
+  expire(bytes: Uint8Array, moment: Moment): void {
+    for (const { stream: name } of streamValuesIn(bytes).filter(({ index }) => index === moment.index)) {
+      const stream = this.#streams.get(name);
+      demand(stream?.exists === true && stream.expiresAtMs <= moment.timeMs, 'never-early', () => {
+        return `${this.#where}/${moment.instance} ends the stream ${name} at ${moment.timeMs}, not at ${stream?.expiresAtMs}`;
+      });
+      this.#delete(name, stream, moment);
+    }
+  }
+
+  /** Returns how many values a command has added to the present instance. */
+  addedBy(index: number): number {
+    return this.values.slice(this.#placedBefore).filter((value) => value.index === index).length;
+  }
+
+  #delete(name: string, stream: Stream, moment: Moment): void {
+    kill(stream.values, moment, true);
+    this.#add(name, stream, { valueJson: 'null', metadataJson: null, isMark: true }, moment);
+  }
+
+  #add(
+    name: string,
+    stream: Stream,
+    content: Pick<ModelValue, 'valueJson' | 'metadataJson' | 'isMark'>,
+    { instance, index, wallMs }: Moment,
+  ): void {
+    const position = { instance, index, place: this.values.length - this.#placedBefore, wallMs };
+    const life = { diedAt: Infinity, copies: [instance], isInHole: false, restoredAt: -1 };
+    const value = { ...content, ...position, ...life, stream: name, revision: stream.values.length + 1 };
+    stream.values.push(value);
+    stream.exists = !content.isMark;
+    this.values.push(value);
+  }
+
+  #applyToConsumer(order: ConsumerOrder, { instance: now, index }: Moment): Effect {
+    const etag = this.#etags.get(order.name);
+    const former = this.positions.get(etag ?? '');
+    if (order.op === 'create' && former !== undefined) return DONE;
+    if (order.op !== 'create' && former === undefined) return refused('key-not-found');
+    let next = { instance: 0, place: 0, startedAt: now, movedBefore: this.movedBefore };
+    if (order.op === 'save') {
+      const [instance, place, , basis] = order.cursor.split(':');
+      if (basis !== etag) return refused('precondition-failed');
+      next = { ...next, ...former, instance: Number(instance), place: Number(place) };
+    } else next.instance = Math.min(order.instance, now);
+    this.#etags.set(order.name, `${now}.${index}`);
+    this.positions.set(`${now}.${index}`, next);
+    return DONE;
+  }
+
+  /** A move has taken effect. `command` is what its node has proposed, and the batch has the page that the log really got. */
+  move(command: Uint8Array, batch: Uint8Array, instance: InstanceId): void {
+    const range = rangeOfPage(readMove(command).page);
+    const where = `${this.#where}/${instance} moves ${range.first} to ${range.end}, and`;
+    demand(range.end <= this.expiredBefore || this.#mayMoveEarly, 'moving-pays', () => {
+      return `${where} the limits still keep the log from ${this.expiredBefore} on`;
+    });
+    const { found, holes } = this.#read(pageIn(batch), where);
+    this.counts.moves++;
+    if (range.end > this.expiredBefore) this.counts['early moves']++;
+    this.movedAt = instance;
+    if (range.end <= this.movedBefore) this.counts['moves of pages']++;
+    this.movedBefore = Math.max(this.movedBefore, range.end);
+    for (const value of this.values) {
+      if (value.instance >= range.end) break;
+      if (value.instance < range.first) {
+        demand(!this.isOwed(value) || value.copies.length > 1 || value.isInHole, 'pages-are-exact', () => {
+          return `${where} passes over ${nameOf(value)}`;
+        });
+      } else if (found.delete(value)) {
+        if (value.isInHole || this.holderOf(value) === null) {
+          this.counts['restored values']++;
+          value.restoredAt = instance;
+        }
+        value.copies.push(instance);
+        value.isInHole = false;
+      } else this.#leftOut(value, holes, where);
+    }
+    demand(found.size === 0, 'pages-are-exact', () => `${where} its page also has ${[...found].map(nameOf)}`);
+  }
+
+  #leftOut(value: ModelValue, holes: readonly IdRange[], where: string): void {
+    if (value.diedAt < Infinity) {
+      this.counts['dropped values'] = this.#dropped.add(value).size;
+      return;
+    }
+    const isInHole = holes.some(({ first, end }) => first <= value.instance && value.instance < end);
+    demand(isInHole, 'pages-are-exact', () => `${where} its page lacks ${nameOf(value)}`);
+    if (value.isInHole) return;
+    this.counts['values in holes']++;
+    const holder = this.isOwed(value) ? this.holderOf(value) : null;
+    demand(
+      holder === null,
+      'holes-are-exact',
+      () => `${where} calls ${nameOf(value)} lost, but ${holder} has ${homeOf(value)}`,
+    );
+    value.isInHole = true;
+  }
+
+  #read(page: Uint8Array | undefined, where: string): { found: Set<ModelValue>; holes: IdRange[] } {
+    const found: ModelValue[] = [];
+    const holes: IdRange[] = [];
+    for (const piece of page === undefined ? [] : readPage(page)) {
+      if (isHole(piece)) {
+        holes.push(piece);
+        continue;
+      }
+      for (const placed of piece.values) {
+        const value = this.valuesOf(placed.stream)[placed.revision - 1];
+        const given = [piece.instance, placed.place, piece.wallMs];
+        const isTrue =
+          value && isSame(value, placed) && isDeepStrictEqual(given, [value.instance, value.place, value.wallMs]);
+        demand(isTrue === true, 'pages-are-exact', () => `${where} changes ${placed.stream}@${placed.revision}`);
+        demand(value.diedAt === Infinity, 'dead-stays-dead', () => {
+          return `${where} its page has ${nameOf(value)}, which died in ${value.diedAt}`;
+        });
+        demand(isBefore(found.at(-1) ?? { instance: -1, place: 0 }, value), 'pages-are-exact', () => {
+          return `${where} its page has ${nameOf(value)} twice, or out of order`;
+        });
+        found.push(value);
+      }
+    }
+    return { found: new Set(found), holes };
+  }
+}
+
+export function isBefore(one: Position, other: Position): boolean {
+  return one.instance < other.instance || (one.instance === other.instance && one.place < other.place);
+}
+
+export function nameOf({ stream, revision, instance, place }: ModelValue): string {
+  return `${stream}@${revision} of ${instance}.${place}`;
+}
+
+/** Returns the instance from which the group reads a value, as of the instance `applied`. */
+export function homeOf({ copies, instance }: ModelValue, applied = Infinity): InstanceId {
+  return copies.findLast((copy) => copy <= applied) ?? instance;
+}
+
+/** Returns the most that a value of the log can take in a store, with its padding and the marker of a pause. */
+export function diskBytesOf(bytes: Uint8Array): number {
+  const { streamSizes } = readValue(bytes);
+  return streamSizes === null ? Math.ceil((bytes.length + 1024) / 512) * 512 : bytes.length + 100;
+}
+
+function kill(values: readonly ModelValue[], { instance }: Moment, withMarks: boolean): void {
+  for (const value of values) if (withMarks || !value.isMark) value.diedAt = Math.min(value.diedAt, instance);
+}
+
+function isSame(value: ModelValue, logged: StreamValue | undefined): boolean {
+  const { index, stream, revision, valueJson, metadataJson, isMark } = value;
+  return isDeepStrictEqual(
+    [index, stream, revision, valueJson, metadataJson, isMark],
+    [logged?.index, logged?.stream, logged?.revision, String(logged?.bytes), logged?.metadataJson, logged?.deleted],
+  );
+}
