@@ -30,7 +30,7 @@
 // 4. A page only has values that were live in the instance that has it. So once the log is trimmed past a deletion, no copy of the
 //    deleted values is left.
 // 5. The last deletion mark of a stream counts as live for as long as the group remembers the stream. Otherwise a follower that lags
-//    would keep a deleted entity.
+//    would keep a deleted entity. Marks don't hold the log, though: those before the oldest value are trimmed, and their reader gets a gap.
 // 6. A move that drops values tells the consumers that haven't handled them, in the same command (features/consumers/consumers.ts).
 //
 // features/streams/archive.ts has the rows, and engine/group/archive/ reads and writes the pages.
@@ -59,8 +59,6 @@ export type DroppedValue = readonly [stream: string, instance: InstanceId, place
 export interface Move {
   /** `changedAt` of the archive that it was prepared from. */
   readonly basis: InstanceId;
-  /** Whether the retention's limits still keep these instances, so that the move is only made for lack of space. */
-  readonly isEarly: boolean;
   readonly dropped: readonly DroppedValue[];
   /** See format/stream-page.ts. It names the range, and can be empty. */
   readonly page: Uint8Array;
@@ -91,8 +89,6 @@ export interface StreamArchive {
   endBefore(id: InstanceId): InstanceId;
   /** Returns null for a live value, and otherwise the instance in which it was deleted, or a later one. */
   diedAt(instance: InstanceId, value: StreamValue): InstanceId | null;
-  /** Returns why the move would be refused now, or null. */
-  refusalOfMove(move: Move): string | null;
   /** Drops the pages before the oldest live value, or all of them. Every node must call this after the same instances. */
   expire(instance: InstanceId, keepStreams: boolean): void;
 }

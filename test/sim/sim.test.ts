@@ -19,7 +19,7 @@ const PROFILES: readonly Profile[] = [
   'broken-disks',
 ];
 
-/** Few seeds move values early or restore any. `npm run sim -- --profile NAME --seed N` shows what a seed does. */
+/** Few seeds restore values. `npm run sim -- --profile NAME --seed N` shows what a seed does. */
 const MOVING_SEEDS: readonly (readonly [number, Profile])[] = [
   [9, 'lost-pages'],
   [23, 'streams-on-full-disks'],

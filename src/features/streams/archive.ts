@@ -163,23 +163,13 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
     return null;
   }
 
-  refusalOfMove(move: Move): string | null {
-    const range = rangeOfPage(move.page);
-    if (move.basis !== this.changedAt) return 'the archive has changed since this move was prepared';
-    // The log might be trimmed up to the oldest value by now, and it must continue where the archive ends.
-    if (this.range === null && range.end <= this.#oldestValue) return 'these values were deleted in the meantime';
-    if (!move.isEarly) return null;
-    const dropped = this.#describe(move.dropped, range);
-    const [reader] = [...this.#ground.machines.values()].flatMap((machine) => machine.readerOf?.(dropped) ?? []);
-    return reader === undefined ? null : `${reader} still has to handle deleted values that the retention keeps`;
-  }
-
   run(given: Move, { instance }: WriteContext): Applied {
+    const { first, end } = rangeOfPage(given.page);
+    if (given.basis !== this.changedAt) return outdated('the archive has changed since this move was prepared');
+    // The log might be trimmed up to the oldest value by now, and it must continue where the archive ends.
+    if (this.range === null && end <= this.#oldestValue) return outdated('these values were deleted in the meantime');
     const { move, pieces } = this.#withoutDead(given);
-    const rejected = this.refusalOfMove(move);
-    if (rejected !== null) return { rejected, code: 'precondition-failed' };
-    const { first, end } = rangeOfPage(move.page);
-    const dropped = this.#describe(move.dropped, { first, end });
+    const dropped = this.#describe(move.dropped, end);
     for (const machine of this.#ground.machines.values()) machine.valuesDropped?.(dropped);
     for (const page of this.pagesFrom(first)) {
       if (page.first >= end) break;
@@ -206,12 +196,16 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
   }
 
   /** Every reader could still get the values that leave the log. Pages only show dead values to those that began before the deletion. */
-  #describe(dropped: readonly DroppedValue[], { end }: IdRange): DroppedValues {
+  #describe(dropped: readonly DroppedValue[], end: InstanceId): DroppedValues {
     const isFromPages = end <= this.#head.end;
     return dropped.map(([stream, instance, place]) => {
       return { stream, instance, place, shownThrough: isFromPages ? this.#streams.cutAt(stream) : Infinity };
     });
   }
+}
+
+function outdated(rejected: string): Applied {
+  return { rejected, code: 'precondition-failed' };
 }
 
 /** Returns null for a page without pieces, which isn't stored. */

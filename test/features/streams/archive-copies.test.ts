@@ -159,6 +159,23 @@ test('a node that learns from a peer that the log is trimmed keeps its values un
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
 });
 
+test('a node that restarts without the move that it has trimmed for reports no gap', async () => {
+  const cluster = await started();
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster);
+  await retain(cluster, { trimming: 'running' });
+  await cluster.run(1000);
+  const [node = ''] = cluster.others;
+  for (const id of cluster.ids) cluster.kill(id);
+  await cluster.startNode(node);
+  assert.ok(archiveOf(cluster, node).range === null && cluster.group(node).log.firstKept > instanceIn(lines[2]));
+  for (const from of [0, 'earliest'] as const) await assert.rejects(follow(cluster, node, from), { status: 503 });
+  for (const id of cluster.ids) if (id !== node) await cluster.startNode(id);
+  await cluster.until('it is ready', () => isReady(cluster, node));
+  assert.deepEqual(await follow(cluster, node, 0), lines);
+});
+
 test('a restored backup has the moved values, and moves them again', async () => {
   const old = await started();
   const lines = await append(old, 's', 20, 5000);

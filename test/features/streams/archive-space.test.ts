@@ -3,23 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cluster } from '../../sim/cluster.js';
-import {
-  addGarbage,
-  append,
-  consume,
-  createConsumer,
-  instanceIn,
-  load,
-  MEGABYTE,
-  remove,
-  retain,
-  send,
-  writtenBytes,
-} from './archived.js';
+import { append, instanceIn, load, MEGABYTE, remove, retain, send, writtenBytes } from './archived.js';
 
 const TOTAL = 32 * MEGABYTE;
 const FULL = { code: 'store-unavailable' };
-const UNLIMITED = { keepBytes: 100 * TOTAL };
 
 async function small(retention: object, nodes = ['a', 'b', 'c']): Promise<Cluster> {
   const cluster = await Cluster.start({ nodes, segmentBytes: TOTAL / 128 });
@@ -55,12 +42,16 @@ test('a store that is half full of live values accepts three times its size in k
   assert.deepEqual(await load(cluster, 'b', 's', '-50'), lines.slice(-50));
 });
 
-test('an old stream does not fill a store that is smaller than the retention', async () => {
-  const cluster = await small(UNLIMITED);
+test('a full store keeps the log within the limits, and moves the values when the retention is shortened', async () => {
+  const cluster = await small({ keepBytes: 100 * TOTAL });
   const lines = await append(cluster, 's', 3);
-  await writeKeys(cluster, 96);
-  assert.deepEqual([await load(cluster, 'b', 's'), cluster.group('a').status().heldBy], [lines, null]);
-  assert.ok(cluster.events.filter(({ name }) => name === 'streams-moved').length < 10);
+  await assert.rejects(writeKeys(cluster, 32), { ...FULL, message: /: curl -X PATCH -d '{"keepBytes":\d+}' \S+$/ });
+  const { firstKept, heldBy } = cluster.group('a').status();
+  assert.deepEqual([firstKept <= instanceIn(lines[0]), heldBy], [true, null]);
+  await retain(cluster, { keepBytes: TOTAL / 4 });
+  await cluster.run(10_000);
+  await writeKeys(cluster, 5);
+  assert.deepEqual(await load(cluster, 'b', 's'), lines);
 });
 
 test('a store that is full of garbage behind live values gets out of that by itself', async () => {
@@ -90,22 +81,6 @@ test('a full store frees the large values that a truncation has deleted', async 
   await writeKeys(cluster, 5);
 });
 
-test('a full store keeps plain values within the limits, and deleted values that a consumer still needs', async () => {
-  for (const reason of ['plain value', 'consumer']) {
-    const cluster = await small(UNLIMITED, ['a']);
-    const lines = [...(await append(cluster, 'kept')), ...(await append(cluster, 'gone'))];
-    if (reason === 'consumer') await createConsumer(cluster, 'c');
-    else await send(cluster, 'log', { plain: true });
-    const { instanceId } = await remove(cluster, 'gone');
-    await assert.rejects(writeKeys(cluster, 32), FULL);
-    assert.ok(cluster.group('a').log.firstKept <= instanceIn(lines[0]));
-    if (reason !== 'consumer') continue;
-    assert.deepEqual(await consume(cluster, 'c'), [...lines, `${instanceId} gone 2`]);
-    await cluster.run(40_000);
-    await addGarbage(cluster);
-  }
-});
-
 test('a store that is full of live values moves nothing, names a stream in its own group, and accepts its deletion', async () => {
   const cluster = await small({ keepBytes: MEGABYTE });
   await assert.rejects(append(cluster, 'account/ada', 1000, 50_000), FULL);
@@ -113,7 +88,7 @@ test('a store that is full of live values moves nothing, names a stream in its o
   assert.deepEqual([writtenBytes(cluster), cluster.group('a').status().heldBy], [0, 'account/ada']);
   await assert.rejects(
     append(cluster, 'other', 100, 50_000),
-    /take about \d+ MB in main, and the oldest stream is "account\/ada"; .*streams\?name=account%2Fada"; .*"keepStreams":false/,
+    /most of the log of main is the events of streams, and the oldest stream is "account\/ada"; .*streams\?name=account%2Fada"; .*"keepStreams":false/,
   );
   assert.match(JSON.stringify(cluster.node('a').ready()), /^(?!.*\bada\b).*run paxmesh status --group main/);
   await remove(cluster, 'account/ada');

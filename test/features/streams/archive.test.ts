@@ -1,9 +1,13 @@
 // Beyond the limits of the retention, the live values of streams are moved into pages, and their readers don't notice.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { streamsIn } from '../../../src/engine/group/archive/pieces.js';
 import { nextBatch } from '../../../src/features/consumers/batches.js';
 import { cursorOf } from '../../../src/features/consumers/consumers.js';
 import { statusOf } from '../../../src/features/consumers/status.js';
+import { packPage, packPiece } from '../../../src/state/format/stream-page.js';
+import { jsonDraft } from '../../../src/state/state-machine.js';
+import { ARCHIVE, packMove } from '../../../src/state/stream-archive.js';
 import { damage } from '../../engine/kept-log.js';
 import { KEEP_INSTANCES, VALUE_BYTES_MAX } from '../../sim/cluster.js';
 import {
@@ -143,6 +147,25 @@ test('a consumer gets the values that were deleted from a page since it began, a
   await addGarbage(cluster, 200);
   await assert.rejects(consume(cluster, 'slow'), TRIMMED);
   assert.deepEqual(await consume(cluster, 'new and slow'), [kept, mark]);
+});
+
+test('a move drops what has died since it was prepared, and tells a consumer that is created in its instance', async () => {
+  const cluster = await started();
+  const { instanceId } = await transact(
+    cluster,
+    ['kept', 'gone'].map((stream) => ({ append: { stream, value: stream } })),
+  );
+  const [entry = assert.fail()] = await cluster.result(cluster.node('a').main.keptLog.read(instanceId, 1, 1));
+  const page = packPage({ first: 0, end: instanceId + 1 }, [packPiece(streamsIn(entry, instanceId))]);
+  await remove(cluster, 'gone');
+  const create = { machine: 'consumer', ...jsonDraft({ op: 'create', name: 'c', streamPrefix: '', instance: 0 }) };
+  const move = { machine: ARCHIVE, encoding: 'base64', bytes: packMove({ basis: 0, dropped: [], page }) } as const;
+  const { proposals } = cluster.group('a');
+  await assert.rejects(cluster.result(proposals.submit(move)), { code: 'forbidden' });
+  await cluster.result(proposals.submitEach([create, move], { isSystem: true }));
+  assert.equal(consumerOf(cluster, 'c').startedAt, archiveOf(cluster).changedAt);
+  assert.ok(archiveOf(cluster).bytes < page.length);
+  await assert.rejects(consume(cluster, 'c'), TRIMMED);
 });
 
 test('a log without garbage is never moved, however small its values are', async () => {

@@ -70,14 +70,12 @@ export class ArchiveChecker {
     };
   }
 
-  /** A round must free twice what it writes. A store that's short of space only has to gain anything, which can be padding. */
+  /** A round must free twice what it writes. A store that's short of space only has to gain anything. */
   #mustPay({ id }: SimNode, part: { first: InstanceId; end: InstanceId }, applied: InstanceId, isShort: boolean): void {
     const { chosen, group } = this.#checker;
     const moved = this.#placed.filter((value) => homeOf(value, applied) < part.end);
     const written = moved.reduce((sum, { valueJson, stream }) => sum + valueJson.length + stream.length, 0);
-    const freed = chosen
-      .slice(part.first, part.end)
-      .reduce((sum, { value }) => sum + diskBytesOf(value.bytes) + (isShort ? 512 : 0), 0);
+    const freed = chosen.slice(part.first, part.end).reduce((sum, { value }) => sum + diskBytesOf(value.bytes), 0);
     demand(freed >= (isShort ? 1 : 2) * written && freed > 0, 'moving-pays', () => {
       return `${id} ${group} begins a round that writes ${written} bytes to free ${freed} from ${part.first} to ${part.end}`;
     });

@@ -82,7 +82,6 @@ export class StreamsModel {
   readonly positions = new Map<string, ConsumerStart>();
   readonly counts = {
     moves: 0,
-    'early moves': 0,
     'moves of pages': 0,
     'dropped values': 0,
     'values in holes': 0,
@@ -97,8 +96,6 @@ export class StreamsModel {
   /** Returns a member whose disk has the instance from which the group reads this value. Set by the checker that sees the disks. */
   holderOf: (value: ModelValue) => NodeId | null = () => null;
   readonly #where: string;
-  /** A full store may move values that the limits still keep. */
-  readonly #mayMoveEarly: boolean;
   readonly #streams = new Map<string, Stream>();
   readonly #etags = new Map<string, string>();
   readonly #dropped = new Set<ModelValue>();
@@ -109,9 +106,8 @@ export class StreamsModel {
   /** The number of values before the present instance. */
   #placedBefore = 0;
 
-  constructor(group: string, mayMoveEarly: boolean) {
+  constructor(group: string) {
     this.#where = group;
-    this.#mayMoveEarly = mayMoveEarly;
   }
 
   /** The values that the group must keep, in order. */
@@ -222,12 +218,11 @@ export class StreamsModel {
   move(command: Uint8Array, batch: Uint8Array, instance: InstanceId): void {
     const range = rangeOfPage(readMove(command).page);
     const where = `${this.#where}/${instance} moves ${range.first} to ${range.end}, and`;
-    demand(range.end <= this.expiredBefore || this.#mayMoveEarly, 'moving-pays', () => {
+    demand(range.end <= this.expiredBefore, 'moving-pays', () => {
       return `${where} the limits still keep the log from ${this.expiredBefore} on`;
     });
     const { found, holes } = this.#read(pageIn(batch), where);
     this.counts.moves++;
-    if (range.end > this.expiredBefore) this.counts['early moves']++;
     this.movedAt = instance;
     if (range.end <= this.movedBefore) this.counts['moves of pages']++;
     this.movedBefore = Math.max(this.movedBefore, range.end);

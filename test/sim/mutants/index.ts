@@ -1,4 +1,5 @@
 // Every mutant.
+import { ARCHIVE_MUTANTS } from './archive-mutants.js';
 import { CORE_MUTANTS } from './core-mutants.js';
 import { ENGINE_MUTANTS } from './engine-mutants.js';
 import { LAST_COPY_MUTANTS } from './last-copy-mutants.js';
@@ -21,5 +22,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...RARE_MUTANTS,
   ...LAST_COPY_MUTANTS,
   ...RECOVERY_MUTANTS,
+  ...ARCHIVE_MUTANTS,
   ...MOVE_MUTANTS,
 ];

@@ -40,7 +40,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'originals are trimmed before the pages are stored',
-    { 'originals-wait-for-pages': instead('return false;') },
+    { 'originals-wait-for-pages': ['originals.firstNeeded()', 'Infinity'] },
     'originals-outlast-pages',
     'only-streams',
   ),

@@ -13,7 +13,6 @@ const HOLES_ARE_EXACT = 'the holes of a store are exactly what it lacks';
 
 const VALUE_BYTES_MAX = 100_000;
 const STREAM = 'account/grace';
-const OF_STREAMS = 'streamPrefix=';
 /** The workload's own marks stay below this number. */
 const FIRST_MARK = 1_000_000;
 /** A node can report an entry as applied while it's still writing it. */
@@ -109,23 +108,10 @@ export class Values {
 
   async #read(id: string, { group, instanceId, text }: Value): Promise<Reply> {
     const reply = await this.#operator.attempt(`${id} GET /groups/${group}/instances/${instanceId}`);
-    if (reply.status === 410 && this.#mayMoveEarly) {
-      const moved = await this.#operator.attempt(
-        `${id} GET /groups/${group}/instances?from=${instanceId}&limit=1&${OF_STREAMS}`,
-      );
-      const [item] = moved.status === 200 ? (JSON.parse(moved.text) as Page).items : [];
-      const isUnable = ![200, 400, 410, 500].includes(moved.status);
-      if (isUnable || (item?.instanceId === instanceId && textOf(item).includes(text))) return moved;
-    }
     const isWrong =
       reply.status === 200 ? !textOf(JSON.parse(reply.text)).includes(text) : [410, 500].includes(reply.status);
     if (isWrong) await this.#fail(STAYS_READABLE, `${id} answers ${describe(reply)} for instance ${instanceId}`, group);
     return reply;
-  }
-
-  /** A server that's short of space also moves values of streams that are within the limits. Only readers of streams get those. */
-  get #mayMoveEarly(): boolean {
-    return this.#operator.filled.size > 0;
   }
 
   /** Every server must return every value. */
@@ -135,8 +121,7 @@ export class Values {
       const from = Math.min(...values.map(({ instanceId }) => instanceId));
       for (const id of this.#site.ids) {
         await this.#site.until(`${STAYS_READABLE}: ${id} must return all values of ${group}`, async () => {
-          const moved = this.#mayMoveEarly ? await this.#readLog(id, group, from, OF_STREAMS) : [];
-          const log = new Map([...moved, ...(await this.#readLog(id, group, from))]);
+          const log = await this.#readLog(id, group, from);
           const lacking = values.find(({ instanceId, text }) => log.get(instanceId)?.includes(text) !== true);
           return lacking === undefined ? null : `${lacking.instanceId} gets ${describe(await this.#read(id, lacking))}`;
         });
@@ -145,16 +130,11 @@ export class Values {
   }
 
   /** Returns the instances with values from `from` on, and passes over gaps. */
-  async #readLog(
-    id: string,
-    group: string,
-    from: number,
-    filter = 'machines=log,stream',
-  ): Promise<ReadonlyMap<number, string>> {
+  async #readLog(id: string, group: string, from: number): Promise<ReadonlyMap<number, string>> {
     const log = new Map<number, string>();
     for (let next = from, isAtEnd = false; !isAtEnd; ) {
       await this.#site.until(`${STAYS_READABLE}: ${id} must return the log of ${group}`, async () => {
-        const query = `from=${next}&limit=1000&${filter}`;
+        const query = `from=${next}&limit=1000&machines=log,stream`;
         const reply = await this.#operator.attempt(`${id} GET /groups/${group}/instances?${query}`);
         if (reply.status === 410) {
           const gap = JSON.parse(reply.text);

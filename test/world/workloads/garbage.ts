@@ -18,8 +18,8 @@ const run = withOwnFaults(async (operator) => {
     // These fill several segments, which the store only frees as a whole.
     for (let left = operator.pick([0, 10, 20, 40]); left > 0; left--) await events.appendOrder(paxmesh, 50_000);
   });
-  // With the larger limit, only the lack of space can start a move.
-  const keepBytes = operator.pick([KEEP_BYTES, 1024 * KEEP_BYTES]);
+  // A quarter of the store is the default.
+  const keepBytes = operator.pick([KEEP_BYTES, DISK_BYTES / 4]);
   await operator.insist(`a PATCH ${events.path}/retention`, { keepBytes });
   const put = () => operator.attempt(`${operator.pick(ids)} PUT ${events.path}/kv/filler`, [scene.now, FILLER]);
 

@@ -89,7 +89,7 @@ export class MoveBuilder {
 
   async #fromPages(archive: StreamArchive, rows: readonly PageRow[]): Promise<BuiltMove> {
     const range = { first: archive.endBefore(rows[0]?.first ?? 0), end: rows.at(-1)?.end ?? 0 };
-    return { ...(await this.#fill(archive, range, this.#ofPages(rows))), isEarly: false, freedBytes: 0 };
+    return { ...(await this.#fill(archive, range, this.#ofPages(rows))), freedBytes: 0 };
   }
 
   async *#ofPages(rows: readonly PageRow[]): AsyncGenerator<Piece, void> {
@@ -119,8 +119,7 @@ export class MoveBuilder {
     if (range === null && from < this.#firstKept)
       throw new Error('the log was trimmed while its first values were moved');
     const moved = { first: skipped.numberOf(from), end: skipped.numberOf(move.end) };
-    const isEarly = moved.end > marks.expiredBefore(replicated.settings.retention);
-    return { ...move, basis, isEarly, freedBytes: marks.sizesOf(moved.first, moved.end).diskBytes };
+    return { ...move, basis, freedBytes: marks.sizesOf(moved.first, moved.end).diskBytes };
   }
 
   /**

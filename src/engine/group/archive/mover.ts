@@ -187,16 +187,12 @@ export class Mover {
   }
 
   /** Returns false if the move was refused, because the archive or the streams have changed. */
-  async #commit({ basis, dropped, isEarly, page }: BuiltMove): Promise<boolean> {
+  async #commit({ basis, dropped, page }: BuiltMove): Promise<boolean> {
     const { proposals, replicated } = this.#group;
-    const { archive } = replicated.features;
-    if (this.#isClosed || archive?.changedAt !== basis) return false;
-    const move = { basis, dropped, isEarly, page };
     // A refusal from the log would take an instance, which a full store can't spare.
-    const refusal = archive.refusalOfMove(move);
-    if (refusal !== null) throw new PaxmeshError('precondition-failed', refusal);
+    if (this.#isClosed || replicated.features.archive?.changedAt !== basis) return false;
     try {
-      await proposals.submitSystem(ARCHIVE, { encoding: 'base64', bytes: packMove(move) });
+      await proposals.submitSystem(ARCHIVE, { encoding: 'base64', bytes: packMove({ basis, dropped, page }) });
       return true;
     } catch (error) {
       if (error instanceof PaxmeshError && error.code === 'precondition-failed') return false;

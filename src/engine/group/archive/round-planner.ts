@@ -1,18 +1,16 @@
-// Decides whether the values of streams are moved now, and how far. A round moves everything that streams hold before some instance.
+// Decides whether the values of streams are moved now. A round moves everything that streams hold beyond the retention's limits.
 //
 // The log only shrinks at its beginning, so a round has to write all live values again to free the garbage between them. It therefore
 // waits until there's at least as much garbage as it would write. Each byte of garbage then costs at most one more byte of writing, and the
 // log beyond the limits stays below twice the live values. A log without garbage is never moved.
 //
-// A store that's filling up can't wait that long, and accepts a smaller gain. It then also counts the padding of small instances, which
-// pages don't have. If the store is short of space even after trimming what it can, the round continues into the limits, up to the first
-// value that isn't a stream's. Without streams, the store would trim that history of keys and locks early, too (kept-log/bounds.ts).
+// A store that's filling up can't wait that long, and accepts a smaller gain. Even then, a round ends at the retention's limits, because
+// readers without a `streamPrefix` rely on the log within them.
 //
 // The marks of the log give an upper bound for what a round writes, so usually the decision takes no read. But they don't know which
 // values were deleted. The rows of the streams do, but not where those values are, and after a truncation their sizes are estimates. So if
 // only deletions can make a round worthwhile, the planner first reads what the round would write, and remembers a negative answer.
 import type { InstanceId, Millis } from '../../../core/ids.js';
-import type { PartSizes } from '../../../state/metadata/log-marks.js';
 import type { StreamArchive } from '../../../state/stream-archive.js';
 import type { GroupComponents } from '../group-components.js';
 import type { KeptLog } from '../kept-log/kept-log.js';
@@ -65,39 +63,30 @@ export class RoundPlanner {
 
   /** Returns the id up to which a round should release the log, or null if none is worthwhile. Throws catching-up. */
   async plan(archive: StreamArchive): Promise<InstanceId | null> {
-    const { keptLog, replicated } = this.#group;
+    const { clock, moveBuilder, replicated } = this.#group;
     const { marks, skipped } = replicated.metadata;
     const first = Math.max(replicated.firstOfStreams(), replicated.metadata.refusals.forgottenBefore);
     const limit = marks.expiredBefore(replicated.settings.retention);
+    if (first >= limit) return null;
+    const end = skipped.idOf(limit);
+    const { otherBytes, streamBytes, uncertainBytes } = marks.sizesOf(first, limit);
     const isUrgent = !this.#hasSpare(HEAD_START_SHARE * archive.liveBytes);
-    const earlyEnd = this.needsSpace ? replicated.nextUnmovable(keptLog.bounds.firstRetained) : 0;
-    const parts = [...new Set([limit, Math.max(limit, Math.min(earlyEnd, replicated.applied + 1))])]
-      .filter((end) => first < end)
-      .map((end) => ({ end: skipped.idOf(end), ...marks.sizesOf(first, end) }));
     const gainMin = Math.max(this.#gainBytesMin, isUrgent ? 0 : TRIM_SHARE * marks.bytesFrom(limit, 'diskBytes'));
-    const pays = (part: PartSizes, written: number): boolean =>
-      garbageIn(part, written, isUrgent) >= gainMin + (isUrgent ? URGENT_GAIN_SHARE : 1) * written;
+    const garbageFor = (written: number) => otherBytes + streamBytes - written;
+    const pays = (written: number) => garbageFor(written) >= gainMin + (isUrgent ? URGENT_GAIN_SHARE : 1) * written;
+    if (pays(streamBytes)) return end;
 
-    const certain = parts.find((part) => pays(part, part.streamBytes));
-    if (certain !== undefined) return certain.end;
-    const part = parts.at(-1);
-    if (part === undefined) return null;
-    const estimate = Math.min(part.streamBytes, archive.liveBytes);
+    const { lastCutAt: cutAt } = archive;
+    const liveBytes = Math.min(streamBytes, archive.liveBytes);
+    const expected = { garbageBytes: garbageFor(liveBytes), liveBytes, cutAt, isUrgent };
     // A full store must not stay full because of a wrong estimate.
-    const isPossible = pays(part, isUrgent && archive.lastCutAt >= skipped.idOf(first) ? 0 : estimate);
-    const expected = {
-      garbageBytes: garbageIn(part, estimate, isUrgent),
-      liveBytes: estimate,
-      cutAt: archive.lastCutAt,
-      isUrgent,
-    };
+    const isPossible = pays(isUrgent && cutAt >= skipped.idOf(first) ? 0 : liveBytes);
     if (!isPossible || this.#isRefuted(expected)) return null;
-    const { clock, moveBuilder } = this.#group;
     const startedAt = clock.now();
-    const isWorthwhile = pays(part, await moveBuilder.measure(archive, part.end));
+    const isWorthwhile = pays(uncertainBytes + (await moveBuilder.measure(archive, end)));
     const restUntil = clock.now() + REST_FACTOR * (clock.now() - startedAt);
     this.#refuted = isWorthwhile ? null : { ...expected, restUntil };
-    return isWorthwhile ? part.end : null;
+    return isWorthwhile ? end : null;
   }
 
   /** When the planner can read again. Until then, its answer can change without a new entry in the log. */
@@ -117,9 +106,4 @@ export class RoundPlanner {
     const hasNews = isBetter || (isUrgent && (cutAt > last.cutAt || !last.isUrgent));
     return !hasNews || this.#group.clock.now() < last.restUntil;
   }
-}
-
-/** Returns what a round gains in this part of the log if it writes this much. */
-function garbageIn({ diskBytes, otherBytes, streamBytes }: PartSizes, written: number, countsPadding: boolean): number {
-  return Math.max(0, (countsPadding ? diskBytes : Math.min(diskBytes, otherBytes + streamBytes)) - written);
 }

@@ -66,9 +66,10 @@ export class Trimmer implements StoreUser {
     const isPaused = replicated.settings.retention.trimming === 'paused';
     const keptBytes = isPaused ? logBytes : keptLog.keptBytes;
     // The advice halves the log of the group, of which this node might only have the newest part.
-    const groupBytes = replicated.metadata.marks.bytesFrom(keptLog.bounds.firstValue, 'diskBytes');
+    const { firstValue } = keptLog.bounds;
+    const groupBytes = replicated.metadata.marks.bytesFrom(firstValue, 'diskBytes');
     const canShrink = keptBytes > (isPaused ? 0 : groupBytes / 2);
-    const advice = (isOwn: boolean) => retentionAdvice(replicated, name, groupBytes, isOwn);
+    const advice = (isOwn: boolean) => retentionAdvice(replicated, name, firstValue, isOwn);
     return { group: name, logBytes, keptBytes, canShrink, advice };
   }
 

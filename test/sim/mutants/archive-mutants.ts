@@ -1,0 +1,58 @@
+// Mistakes around moved values that few seeds reach: recoveries from a node without the pages, and races with consumers.
+import { instead, type Mutant, never, scripted, skip } from './mutant.js';
+
+const COPIES = 'test/features/streams/archive-copies.test.ts';
+const READERS = 'test/features/streams/archive.test.ts';
+const RECOVERY = 'a recovery from a node that has installed a checkpoint, but lacks the new pages, loses no old value';
+
+export const ARCHIVE_MUTANTS: readonly Mutant[] = [
+  scripted('old pages are no source for lost ones', { 'old-pages-fill-holes': skip }, COPIES, RECOVERY),
+  scripted(
+    'a node ignores the holes that another one has recorded',
+    { 'recorded-holes-are-suspect': ['hasHoles ||', ''] },
+    COPIES,
+    'a node fills the holes that the master has recorded for lost pages',
+  ),
+  scripted(
+    'a recovery into another store leaves the originals behind',
+    { 'recovery-copies-originals': ['first: 0', 'first: wanted.first'] },
+    COPIES,
+    'a recovery into another store takes along what replaces the missing pages',
+  ),
+  scripted(
+    'a full node drops the originals without asking for the pages',
+    { 'eviction-needs-the-pages': never },
+    COPIES,
+    'a node without space for the pages only gives up the originals if the other voters have the pages',
+  ),
+  scripted(
+    'a node gives up a part of the log without knowing the moves',
+    { 'forgetting-needs-the-moves': instead('return true;') },
+    COPIES,
+    'a node that learns from a peer that the log is trimmed keeps its values until it knows the move',
+  ),
+  scripted(
+    'a node that lacks its last move sends an earlier reader past the pages',
+    { 'trimmed-nodes-learn-moves': [/Math.max\(.*\) </, 'number >= replicated.firstOfStreams() && number <'] },
+    COPIES,
+    'a node that restarts without the move that it has trimmed for reports no gap',
+  ),
+  scripted(
+    'a batch that a move has overtaken is returned',
+    { 'batches-check-the-present-row': ['present ?? consumer', 'consumer'] },
+    READERS,
+    'a batch that was read before a move can be saved, but one that the move overtakes fails',
+  ),
+  scripted(
+    'a move ignores the consumers that its own instance creates',
+    { 'filters-follow-commands': ['moved', 'rowSet'] },
+    READERS,
+    'a move drops what has died since it was prepared, and tells a consumer that is created in its instance',
+  ),
+  scripted(
+    'a new consumer fails for values that it could not have had',
+    { 'hidden-values-fail-no-consumer': instead('true') },
+    READERS,
+    'a consumer gets the values that were deleted from a page since it began, and needs no older ones',
+  ),
+];
