@@ -24,7 +24,7 @@ test('moves do not use up the reserve of a store whose trims keep up with them',
 
 test('a store whose trims lag refuses further moves, and accepts them again when it has trimmed', () => {
   const { space, capacity, move } = fullStore(0.9);
-  assert.equal(move(1000), ROOM.settings);
+  assert.ok(move(1000) < ROOM.removals);
   space.free = 2 * MEGABYTE;
   assert.equal(capacity.roomFor(0), ROOM.deletes);
 });

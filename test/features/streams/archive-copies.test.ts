@@ -167,6 +167,9 @@ test('a node that restarts without the move that it has trimmed for reports no g
   await retain(cluster, { trimming: 'running' });
   await cluster.run(1000);
   const [node = ''] = cluster.others;
+  // Any later flush records the trim, but only the next instance shows that the last vote was chosen.
+  cluster.node(node).main.writeVariable('other', { version: -1 });
+  await cluster.run(100);
   for (const id of cluster.ids) cluster.kill(id);
   await cluster.startNode(node);
   assert.ok(archiveOf(cluster, node).range === null && cluster.group(node).log.firstKept > instanceIn(lines[2]));

@@ -86,7 +86,7 @@ export class Originals {
     return metadata.skipped.numberOf(features.archive?.heldFrom ?? 0);
   }
 
-  get #hasPages(): boolean {
+  get hasPages(): boolean {
     return this.#has(this.pages);
   }
 
@@ -97,11 +97,11 @@ export class Originals {
 
   /** Whether this node might have values that are missing from the pages. Without a gap in its store, it got every page that was written. */
   get mayFillHoles(): boolean {
-    return this.#search !== null && this.#group.storedLog.lastGap !== null && (!this.#hasPages || this.#hasSuspects);
+    return this.#search !== null && this.#group.storedLog.lastGap !== null && (!this.hasPages || this.#hasSuspects);
   }
 
   get isSearchDue(): boolean {
-    return this.mayFillHoles && this.#hasPages;
+    return this.mayFillHoles && this.hasPages;
   }
 
   get #hasSuspects(): boolean {
