@@ -14,17 +14,26 @@ export function retentionAdvice(state: ReplicatedState, group: string, first: In
   if (retention.trimming === 'paused') return patch({ trimming: 'running' });
   const keptBytes = state.metadata.marks.bytesFrom(first, 'diskBytes');
   const keepBytes = Math.max(Math.floor(keptBytes / 2), KEEP_BYTES_MIN);
-  const stream = fillingStream(state, first);
-  if (stream === null) return patch({ keepBytes });
-  if (!isOwn) return `streams fill the log of ${group}, so run paxmesh status --group ${group} for the commands`;
+  const filling = fillingStream(state, first);
+  const isHeld =
+    keepBytes >= retention.keepBytes && state.firstOfStreams() < state.metadata.marks.expiredBefore(retention);
+  const stream = filling ?? (isHeld ? state.features.oldestValue(STREAM)?.name : undefined);
+  if (stream === undefined) return patch({ keepBytes: Math.min(keepBytes, retention.keepBytes) });
+  if (!isOwn) return `streams hold the log of ${group}, so run paxmesh status --group ${group} for the commands`;
   const remove = `curl -X DELETE "${url}/streams?${new URLSearchParams({ name: stream })}"`;
   const shorten = keepBytes < retention.keepBytes ? ` && ${patch({ keepBytes })}` : '';
   // The other limits could end much more than the operator expects, once streams no longer hold the log.
   const onlyBySize = { keepStreams: false, keepBytes, keepInstances: Number.MAX_SAFE_INTEGER };
+  const cause =
+    filling === null
+      ? `the log of ${group} is kept until the events of its streams have been moved, which needs some space`
+      : `most of the log of ${group} is the events of streams`;
+  const movedBytes = state.features.archive?.bytes ?? 0;
+  const moved = movedBytes === 0 ? '' : `, starting with all ${sizeOf(movedBytes)} that were already moved`;
   return [
-    `most of the log of ${group} is the events of streams, and the oldest stream is ${JSON.stringify(stream)}`,
+    `${cause}, and the oldest stream is ${JSON.stringify(stream)}`,
     `delete streams (or with &before=N, only their events below revision N): ${remove}${shorten}`,
-    `or delete the events of all streams whenever they are older than the last ${sizeOf(keepBytes)} of the log: ${patch(onlyBySize)}`,
+    `or delete the events of all streams whenever they are older than the last ${sizeOf(keepBytes)} of the log${moved}: ${patch(onlyBySize)}`,
     'both also delete the plain values and commands in the freed part, and a consumer that has not read that part must be reset',
   ].join('; ');
 }

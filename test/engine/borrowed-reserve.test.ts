@@ -10,7 +10,7 @@ function fullStore(freeMegabytes: number) {
   const space = { total: 64 * MEGABYTE, free: freeMegabytes * MEGABYTE };
   const capacity = new StoreCapacity({ kind: 'redis', space }, { now: () => 0, after: () => ({ cancel() {} }) });
   const use = { group: 'main', logBytes: 60 * MEGABYTE, keptBytes: 60 * MEGABYTE, canShrink: false, advice: () => '' };
-  capacity.reserve({ use, giveBack() {} }, 0);
+  capacity.reserve({ use, heldSinceMs: Infinity, giveBack() {} }, 0);
   const move = (pages: number) => {
     for (let count = 0; count < pages; count++) capacity.wrote(PAGE_BYTES, true);
     return capacity.roomFor(0);

@@ -23,6 +23,8 @@ const MEASURED_MS = 100;
 const LOW_SHARE = 3 / 4;
 /** Moves of streams' values can use the reserve down to this share without counting as spent, because the trims after them give it back. */
 const LENT_DOWN_TO_SHARE = 1 / 4;
+/** See `pageBytesMax`. That's 16 KB in a store of 64 MB. */
+const SHORT_PAGE_SHARE = 1 / 4096;
 const PORTION_SHARE = 1 / 16;
 const PORTION_BYTES_MAX = 4 * MEGABYTE;
 /** What an entry costs in a store besides its value, at most. */
@@ -56,6 +58,8 @@ export interface LogUse {
 /** A group that uses the store. */
 export interface StoreUser {
   readonly use: LogUse;
+  /** When the oldest record was written, in milliseconds since 1970, if only a move can free it. Otherwise Infinity. */
+  readonly heldSinceMs: Millis;
   /** Takes a checkpoint and trims the log, if that frees space. */
   giveBack(): void;
 }
@@ -204,10 +208,27 @@ export class StoreCapacity {
     return this.#spentBytes;
   }
 
+  /**
+   * The size of pages in a store that's short of space. Each of a store's files begins with a copy of every group's last record, and a small
+   * store has small files. So large pages would take noticeably more space than the records that they replace.
+   */
+  get pageBytesMax(): number {
+    return this.isShort ? this.#store.space.total * SHORT_PAGE_SHARE : Number.POSITIVE_INFINITY;
+  }
+
   /** Returns whether a page of this size can borrow its space from the reserve. */
   canLend(bytes: number): boolean {
     const { total, free } = this.#store.space;
     return free - bytes > LENT_DOWN_TO_SHARE * reservedOf(total);
+  }
+
+  /**
+   * Returns whether no other group has older records that wait to be moved. Groups share the files of a store, so a file only becomes free
+   * when all of them have passed it. A group that ran ahead would borrow the space that the others need to catch up.
+   */
+  isNextToMove(user: StoreUser): boolean {
+    const own = user.heldSinceMs;
+    return own === Infinity || [...this.#users.keys()].every(({ heldSinceMs }) => heldSinceMs >= own);
   }
 
   /** Called for each entry of any group. `isMove`: it has a page of streams, and little else. */

@@ -2,7 +2,7 @@
 // many segments, such as those of an idle group, they are copied to the current segment.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, InstanceId } from '../../core/ids.js';
-import type { Space } from '../../engine/log-store.js';
+import type { InstanceRange, Space } from '../../engine/log-store.js';
 import { type Disk, isMissing } from './disk.js';
 import type { CopiedRecord, GroupStates } from './group-states.js';
 import type { LogReader } from './log-reader.js';
@@ -58,13 +58,8 @@ export class Compaction {
   readonly #needed = new Map<Segment, number>();
   /** The first instance of each group when that cache was last updated. */
   readonly #firsts = new Map<GroupId, InstanceId>();
-  /** The segments that the last trim has shortened. */
-  #lastTrimmed: readonly Segment[] = [];
-  /**
-   * Those that the trim before it had shortened, too. The next trims will probably empty them, so they aren't copied for being sparse.
-   * The copies would become waste among newer records, and a full store that moves its values would run out of space that way.
-   */
-  #shrinking: readonly Segment[] = [];
+  /** What the last two trims of each group have deleted. */
+  readonly #trims = new Map<GroupId, readonly InstanceRange[]>();
   /** The files of segments with lower numbers aren't reused, because their bytes must leave the disk. */
   #reusedFrom = 0;
   #running: Promise<void> | null = null;
@@ -225,10 +220,9 @@ export class Compaction {
       this.#firsts.set(group, first);
       const range = { first: Math.min(former, first), end: Math.max(former, first) };
       // The sizes include replaced records, which the map doesn't list.
-      const trimmed = [...this.#needed.keys()].filter(({ positions }) => positions.overlaps(group, range));
-      for (const segment of trimmed) this.#needed.delete(segment);
-      this.#shrinking = this.#lastTrimmed.filter(({ positions }) => positions.overlaps(group, range));
-      this.#lastTrimmed = trimmed;
+      for (const segment of this.#needed.keys())
+        if (segment.positions.overlaps(group, range)) this.#needed.delete(segment);
+      this.#trims.set(group, [...(this.#trims.get(group) ?? []).slice(-1), range]);
     }
     for (const segment of map.changed) this.#needed.delete(segment);
     map.changed.clear();
@@ -254,12 +248,21 @@ export class Compaction {
     for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
       if (segment.number > lastNumber) break;
       const keptBytes = this.#keptBytes(segment);
-      const isSparse =
-        keptBytes < SPARSE_SHARE * segment.size && !damaged.has(segment) && !this.#shrinking.includes(segment);
+      const isSparse = keptBytes < SPARSE_SHARE * segment.size && !damaged.has(segment) && !this.#isShrinking(segment);
       if (isSparse && keptBytes <= COPY_SHARE * free && (await this.#hasRoomFor(keptBytes))) return segment;
       if (!segment.isIndexed) break;
     }
     return null;
+  }
+
+  /**
+   * Returns whether some group is being trimmed through this segment in small steps, as it is while a full store moves its values. The next
+   * trims will probably empty the segment then. Copies of its records would become waste among the new pages, until no space is left.
+   */
+  #isShrinking({ positions }: Segment): boolean {
+    for (const [group, trims] of this.#trims)
+      if (trims.length === 2 && trims.every((range) => positions.overlaps(group, range))) return true;
+    return false;
   }
 
   /** Returns whether closed segments use much more than their remaining records, plus the segments that always stay. */

@@ -2,14 +2,16 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { GroupApi } from '../../../src/engine/api.js';
+import { jsonDraft } from '../../../src/state/state-machine.js';
 import { Cluster } from '../../sim/cluster.js';
 import { append, instanceIn, load, MEGABYTE, remove, retain, send, writtenBytes } from './archived.js';
 
 const TOTAL = 32 * MEGABYTE;
 const FULL = { code: 'store-unavailable' };
 
-async function small(retention: object, nodes = ['a', 'b', 'c']): Promise<Cluster> {
-  const cluster = await Cluster.start({ nodes, segmentBytes: TOTAL / 128 });
+async function small(retention: object, nodes = ['a', 'b', 'c'], groups = ['main']): Promise<Cluster> {
+  const cluster = await Cluster.start({ nodes, groups, segmentBytes: TOTAL / 128 });
   for (const id of nodes) {
     cluster.setSpace(id, {
       total: TOTAL,
@@ -68,6 +70,30 @@ test('a store that is full of garbage behind live values gets out of that by its
   await cluster.run(20_000);
   await writeKeys(cluster, 5);
   assert.deepEqual(await load(cluster, 'c', 's', '-50'), lines.slice(-50));
+});
+
+test('a store that several groups have filled with garbage gets out of that, too', async () => {
+  const groups = ['main', 'b', 'c', 'd'];
+  const cluster = await small({}, ['a'], groups);
+  const inEach = (call: (group: GroupApi) => Promise<unknown>) =>
+    cluster.results(groups.map((name) => call(cluster.group('a', name))));
+  let written = 0;
+  const write = (machine: string, command: object, bytes: number) => {
+    const draft = { machine, ...jsonDraft({ ...command, value: String(written++).padEnd(bytes) }) };
+    return inEach(({ proposals }) => proposals.submit(draft));
+  };
+  const writeKeys = async (count: number) => {
+    for (let at = 0; at < count; at++) await write('kv', { op: 'put', key: 'k' }, 20_000);
+  };
+  await inEach(({ checkpoints }) => checkpoints.setRetention({ keepBytes: MEGABYTE, trimming: 'paused' }));
+  for (let at = 0; at < 400; at++) await write('stream', { op: 'append', stream: 's' }, 4000);
+  await assert.rejects(writeKeys(1000), FULL);
+  for (const name of groups) {
+    await cluster.result(cluster.group('a', name).checkpoints.setRetention({ trimming: 'running' }));
+    await cluster.run(3000);
+  }
+  await cluster.run(30_000);
+  await writeKeys(50);
 });
 
 test('a full store frees the large values that a truncation has deleted', async () => {

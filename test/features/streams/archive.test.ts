@@ -176,6 +176,15 @@ test('a log without garbage is never moved, however small its values are', async
   assert.deepEqual([archiveOf(cluster).range, cluster.group('a').status().heldBy], [null, null]);
 });
 
+test('tiny deleted values count as garbage with their whole instances', async () => {
+  const cluster = await started({ nodes: ['a'] });
+  const lines = await append(cluster, 'kept', 10, 50_000);
+  await append(cluster, 'gone', 2000, 1);
+  await remove(cluster, 'gone');
+  await cluster.run(3000);
+  assert.ok(cluster.group('a').log.firstKept > instanceIn(lines.at(-1)) + 1800);
+});
+
 test('a truncation that leaves the large values does not start a round, and one that leaves the small ones does', async () => {
   const cluster = await started({ nodes: ['a'] });
   await append(cluster, 'oldest');
@@ -296,6 +305,20 @@ test('a compaction removes a deleted stream from pages and from the disks, or sa
     ],
   );
   assert.deepEqual(await follow(cluster, 'c'), [...kept, `${instanceId} secret 2`]);
+});
+
+test("a compaction on a follower waits for the master's round", async () => {
+  const cluster = await started({ delayMs: () => 2 });
+  await retain(cluster, { trimming: 'paused' });
+  await append(cluster, 'kept', 60, 50_000);
+  await append(cluster, 'secret');
+  await remove(cluster, 'secret');
+  await addGarbage(cluster, 150, 50_000);
+  await retain(cluster, { trimming: 'running' });
+  await cluster.until('the round has begun', () => archiveOf(cluster).range !== null);
+  const [follower = ''] = cluster.others;
+  await cluster.result(cluster.node(follower).compact({ deadline: Infinity }));
+  assert.equal(cluster.hasOnDisk(follower, 'secret-value'), false);
 });
 
 test('a compaction fails while a backup keeps deleted values on the disk', async () => {

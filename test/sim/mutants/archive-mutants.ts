@@ -1,4 +1,4 @@
-// Mistakes around moved values that few seeds reach: recoveries from a node without the pages, and races with consumers.
+// Mistakes around moved values that few seeds reach: recoveries from a node without the pages, races with consumers, and full stores.
 import { instead, type Mutant, never, scripted, skip } from './mutant.js';
 
 const COPIES = 'test/features/streams/archive-copies.test.ts';
@@ -54,5 +54,17 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     { 'hidden-values-fail-no-consumer': instead('true') },
     READERS,
     'a consumer gets the values that were deleted from a page since it began, and needs no older ones',
+  ),
+  scripted(
+    'a group borrows the space that older groups need',
+    { 'oldest-group-moves-first': ['own === Infinity', 'true'] },
+    'test/features/streams/archive-space.test.ts',
+    'a store that several groups have filled with garbage gets out of that, too',
+  ),
+  scripted(
+    'a follower that trims late never gets its reserve back',
+    { 'late-trims-repay-moves': skip },
+    'test/engine/borrowed-reserve.test.ts',
+    'a store whose trims lag refuses further moves, and accepts them again when it has trimmed',
   ),
 ];

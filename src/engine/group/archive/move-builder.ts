@@ -18,7 +18,7 @@ import type { Originals } from './originals.js';
 import { PIECE_MICROS, type Pieces } from './pieces.js';
 
 /** What this component uses. */
-interface Uses extends Pick<GroupComponents, 'budget' | 'replicated'> {
+interface Uses extends Pick<GroupComponents, 'budget' | 'capacity' | 'replicated'> {
   readonly keptLog: KeptLog;
   readonly originals: Originals;
   readonly pieces: Pieces;
@@ -72,14 +72,22 @@ export class MoveBuilder {
     return null;
   }
 
-  /** Returns how much a round that releases the log up to `end` would write. This reads as much as the round does. */
-  async measure(archive: StreamArchive, end: InstanceId): Promise<number> {
+  /**
+   * Returns how much a round that releases the log up to `end` would write, and what share of the instances with values of streams
+   * only has dead ones. This reads as much as the round does.
+   */
+  async measure(archive: StreamArchive, end: InstanceId): Promise<{ written: number; deadShare: number }> {
     const rows = [...archive.pagesFrom(0)].filter(({ instance }) => instance < end);
     const first = archive.range?.end ?? Math.max(archive.heldFrom, this.#firstKept);
-    let bytes = 0;
-    for (const source of [this.#ofPages(rows), this.#group.pieces.ofLog({ first, end })])
-      for await (const piece of source) bytes += packLive(piece, archive, new Map())?.length ?? 0;
-    return bytes;
+    let [written, instances, dead] = [0, 0, 0];
+    for await (const piece of this.#ofPages(rows)) written += packLive(piece, archive, new Map())?.length ?? 0;
+    for await (const piece of this.#group.pieces.ofLog({ first, end })) {
+      const live = packLive(piece, archive, new Map());
+      written += live?.length ?? 0;
+      instances += 1;
+      dead += Number(live === null);
+    }
+    return { written, deadShare: dead / Math.max(1, instances) };
   }
 
   get #firstKept(): InstanceId {
@@ -141,13 +149,14 @@ export class MoveBuilder {
   async #fill(archive: StreamArchive, range: IdRange, source: AsyncIterable<Piece>) {
     const { changedAt: basis } = archive;
     const dropped = new Map<string, DroppedValue>();
+    const pageBytes = Math.min(this.#pageBytes, this.#group.capacity.pageBytesMax);
     const packed: Buffer[] = [];
     let { end } = range;
     let bytes = 0;
     for await (const piece of source) {
       const dead = new Map<string, DroppedValue>();
       const live = packLive(piece, archive, dead);
-      if ((bytes > 0 && bytes + (live?.length ?? 0) > this.#pageBytes) || dropped.size >= DROPPED_MAX) {
+      if ((bytes > 0 && bytes + (live?.length ?? 0) > pageBytes) || dropped.size >= DROPPED_MAX) {
         end = rangeOf(piece).first;
         break;
       }

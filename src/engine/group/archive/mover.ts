@@ -11,7 +11,7 @@ import { ARCHIVE, packMove, type StreamArchive } from '../../../state/stream-arc
 import { PaxmeshError } from '../../errors.js';
 import { ROOM } from '../../loop/store-capacity.js';
 import type { Timer } from '../../ports.js';
-import { poll } from '../../sleep.js';
+import { poll, sleep } from '../../sleep.js';
 import type { GroupComponents } from '../group-components.js';
 import type { GroupHealth } from '../guards/group-health.js';
 import type { KeptLog } from '../kept-log/kept-log.js';
@@ -44,7 +44,9 @@ const RETRY_MS_MAX = 30_000;
 const SILENT_FAILURES_MAX = 2;
 /** How long a move on a full store waits until trimming has freed the space of the earlier ones. */
 const SPACE_MS_MAX = 5000;
-/** A round gives up when this many of its moves in a row were refused. */
+/** Another node's round counts as over after this long without a move. */
+const QUIET_MS = 250;
+/** A round gives up when this many of its moves in a row were refused, although no other node has made one. */
 const REFUSALS_MAX = 20;
 
 export class Mover {
@@ -140,7 +142,7 @@ export class Mover {
 
   /** `mayContinue` is asked after each move, with whether that was refused. */
   async #round(end: InstanceId, mayContinue: (isRefused: boolean) => boolean): Promise<void> {
-    const { keptLog, moveBuilder, planner, replicated, trace } = this.#group;
+    const { keptLog, master, moveBuilder, planner, replicated, trace } = this.#group;
     const written = { pages: 0, bytes: 0 };
     try {
       for (let refusals = 0; refusals < REFUSALS_MAX; ) {
@@ -151,18 +153,26 @@ export class Mover {
         const move = await moveBuilder.next(archive, end);
         await this.#awaitSpace(move);
         const isApplied = await this.#commit(move);
-        refusals = isApplied ? 0 : refusals + 1;
+        const isOvertaken = !isApplied && this.#archive?.changedAt !== move.basis;
+        refusals = isApplied || isOvertaken ? 0 : refusals + 1;
         written.pages += Number(isApplied);
         written.bytes += isApplied ? move.page.length : 0;
         if (!mayContinue(!isApplied)) return;
+        if (isOvertaken && !master.isSelf) await this.#awaitOtherRound();
       }
-      throw new PaxmeshError('overloaded', 'other nodes are moving the same values; try again');
+      throw new PaxmeshError('overloaded', 'the streams keep changing while their values are moved; try again');
     } finally {
       if (written.pages > 0) {
         planner.forget();
         trace({ name: 'streams-moved', level: 'info', fields: written });
       }
     }
+  }
+
+  /** Resolves when the archive has stopped changing. Competing with another node's round would only slow that down. */
+  async #awaitOtherRound(): Promise<void> {
+    for (let seen: InstanceId | undefined; seen !== this.#archive?.changedAt; await sleep(this.#group.clock, QUIET_MS))
+      seen = this.#archive?.changedAt;
   }
 
   /**
@@ -177,12 +187,12 @@ export class Mover {
       if (this.#isClosed || capacity.hasRoomFor(page.length)) return true;
       trimmer.consider(true);
       if (trimmer.isTrimming || !planner.needsSpace || capacity.roomFor(0) < ROOM.removals) return false;
-      return gains || capacity.canLend(page.length);
+      return gains || (capacity.canLend(page.length) && capacity.isNextToMove(trimmer));
     };
     if (!(await poll(clock, fits, clock.now() + SPACE_MS_MAX)))
       throw new PaxmeshError(
         'store-unavailable',
-        'the store is too full for the next page; add space, or delete streams',
+        'the store is too full for the next page; add space, delete streams, or make sure that no group has its trimming paused',
       );
   }
 

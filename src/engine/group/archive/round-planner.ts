@@ -28,8 +28,11 @@ const TRIM_SHARE = 1 / 20;
 const URGENT_GAIN_SHARE = 1 / 4;
 /** A store is filling up if it would be short of space after this share of the live values more. A long round needs that head start. */
 const HEAD_START_SHARE = 1 / 2;
-/** After reading without a result, the planner waits until the estimates have improved by this factor, and for this many times as long as the read took. */
+/** A tiny value that has its own instance takes about this many times its size in the log. */
+const OVERHEAD_FACTOR_MAX = 30;
+/** After a read that found too little garbage, the estimates must improve by this factor before the next one. */
 const GROWTH_FACTOR = 1.25;
+/** The next read also waits this many times as long as the last one took. */
 const REST_FACTOR = 9;
 
 /** What the estimates say about a round. */
@@ -69,21 +72,30 @@ export class RoundPlanner {
     const limit = marks.expiredBefore(replicated.settings.retention);
     if (first >= limit) return null;
     const end = skipped.idOf(limit);
-    const { otherBytes, streamBytes, uncertainBytes } = marks.sizesOf(first, limit);
+    const { diskBytes, otherBytes, streamBytes, uncertainBytes } = marks.sizesOf(first, limit);
     const isUrgent = !this.#hasSpare(HEAD_START_SHARE * archive.liveBytes);
     const gainMin = Math.max(this.#gainBytesMin, isUrgent ? 0 : TRIM_SHARE * marks.bytesFrom(limit, 'diskBytes'));
-    const garbageFor = (written: number) => otherBytes + streamBytes - written;
-    const pays = (written: number) => garbageFor(written) >= gainMin + (isUrgent ? URGENT_GAIN_SHARE : 1) * written;
-    if (pays(streamBytes)) return end;
+    const pays = (garbage: number, written: number) =>
+      garbage >= gainMin + (isUrgent ? URGENT_GAIN_SHARE : 1) * written;
+    if (pays(otherBytes, streamBytes)) return end;
 
     const { lastCutAt: cutAt } = archive;
+    const hasCuts = cutAt >= skipped.idOf(first);
+    // The commands and the padding around the values. They're garbage if their values are.
+    const overheadBytes = Math.max(0, diskBytes - otherBytes - streamBytes);
     const liveBytes = Math.min(streamBytes, archive.liveBytes);
-    const expected = { garbageBytes: garbageFor(liveBytes), liveBytes, cutAt, isUrgent };
+    const deadBytes = streamBytes - liveBytes;
+    const garbageBytes =
+      otherBytes + deadBytes + (hasCuts ? Math.min(overheadBytes, OVERHEAD_FACTOR_MAX * deadBytes) : 0);
+    const expected = { garbageBytes, liveBytes, cutAt, isUrgent };
     // A full store must not stay full because of a wrong estimate.
-    const isPossible = pays(isUrgent && cutAt >= skipped.idOf(first) ? 0 : liveBytes);
+    const isPossible = isUrgent && hasCuts ? pays(diskBytes, 0) : pays(garbageBytes, liveBytes);
     if (!isPossible || this.#isRefuted(expected)) return null;
+
     const startedAt = clock.now();
-    const isWorthwhile = pays(uncertainBytes + (await moveBuilder.measure(archive, end)));
+    const { written, deadShare } = await moveBuilder.measure(archive, end);
+    const found = otherBytes + Math.max(0, streamBytes - uncertainBytes - written) + deadShare * overheadBytes;
+    const isWorthwhile = pays(found, written);
     const restUntil = clock.now() + REST_FACTOR * (clock.now() - startedAt);
     this.#refuted = isWorthwhile ? null : { ...expected, restUntil };
     return isWorthwhile ? end : null;

@@ -1,7 +1,7 @@
 // Deletes the oldest records of a group's log. This is the only place that does, whether they have expired, were left behind by an
 // installed checkpoint, or must make way on a full disk. bounds.ts says how far it may go. This class decides when, and asks the other
 // members before it evicts values.
-import type { InstanceId } from '../../../core/ids.js';
+import type { InstanceId, Millis } from '../../../core/ids.js';
 import { retentionAdvice } from '../../../state/retention-advice.js';
 import type { InstanceRange } from '../../log-store.js';
 import type { LogUse, StoreUser } from '../../loop/store-capacity.js';
@@ -71,6 +71,19 @@ export class Trimmer implements StoreUser {
     const canShrink = keptBytes > (isPaused ? 0 : groupBytes / 2);
     const advice = (isOwn: boolean) => retentionAdvice(replicated, name, firstValue, isOwn);
     return { group: name, logBytes, keptBytes, canShrink, advice };
+  }
+
+  /**
+   * A group with little garbage doesn't count, because it might never be moved. One whose trimming is paused does, because an operator
+   * resumes one after the other.
+   */
+  get heldSinceMs(): Millis {
+    const { metadata, settings } = this.#group.replicated;
+    const { marks } = metadata;
+    const [first, limit] = [this.#group.replicated.firstOfStreams(), marks.expiredBefore(settings.retention)];
+    if (first >= limit) return Infinity;
+    const { otherBytes, streamBytes } = marks.sizesOf(first, limit);
+    return otherBytes < streamBytes / 2 ? Infinity : (marks.atOrAfter(first).latestMs ?? 0);
   }
 
   giveBack(): void {
