@@ -271,8 +271,21 @@ export class Compaction {
     const closed = segments.slice(0, -1);
     const usedBytes = closed.reduce((sum, { size }) => sum + size, 0);
     const keptBytes = closed.reduce((sum, segment) => sum + this.#keptBytes(segment), 0);
-    const factor = this.#isTight() ? TIGHT_WASTE_FACTOR : WASTE_FACTOR;
-    return segments.length > SEGMENTS_KEPT && usedBytes > factor * keptBytes + SEGMENTS_KEPT * sizes.segmentBytes;
+    const slackBytes = SEGMENTS_KEPT * sizes.segmentBytes;
+    if (segments.length <= SEGMENTS_KEPT) return false;
+    if (usedBytes > WASTE_FACTOR * keptBytes + slackBytes) return true;
+    if (!this.#isTight()) return false;
+    // Large records leave the end of each segment unused, and would do so again if they were copied. That would only use up the space.
+    const writtenBytes = closed.reduce((sum, segment) => sum + this.#filledBytes(segment), 0);
+    return writtenBytes > TIGHT_WASTE_FACTOR * keptBytes + slackBytes;
+  }
+
+  /** Estimates the size of all records in a segment. If it's from a time when segments were larger, all of it counts. */
+  #filledBytes({ positions, size }: Segment): number {
+    if (size > 2 * this.#log.sizes.segmentBytes) return size;
+    let bytes = 0;
+    for (const group of positions.groups) bytes += positions.bytesFrom(group, 0);
+    return bytes;
   }
 
   /** Returns whether space is worth more than the time to copy records, and still suffices for the copies. */
@@ -327,9 +340,11 @@ export class Compaction {
       map.remove(segment);
       this.#needed.delete(segment);
       await reader.files.close(segment);
+      // A spare file doesn't count as free, so it wouldn't repay the space that a full store has borrowed for its moves.
+      const isReused = segment.number >= this.#reusedFrom && !(this.#isShort() && this.#isShrinking(segment));
       // Without its index the segment would need the one that follows, which may be gone.
       try {
-        if (segment.number < this.#reusedFrom) await this.#store.disk.remove(segmentFile(segment.number));
+        if (!isReused) await this.#store.disk.remove(segmentFile(segment.number));
         else await files.recycle(segment.number);
       } catch (error) {
         if (!isMissing(error)) throw error;

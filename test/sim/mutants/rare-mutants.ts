@@ -305,7 +305,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'compact keeps an old segment as a spare file',
-    { 'old-files-are-not-reused': instead('if (false)') },
+    { 'old-files-are-not-reused': ['this.#reusedFrom', '0'] },
     'test/store/compact.test.ts',
     'trimmed records and removed groups leave all files, while commits continue',
   ),
