@@ -10,12 +10,17 @@ function fullStore(freeMegabytes: number) {
   const space = { total: 64 * MEGABYTE, free: freeMegabytes * MEGABYTE };
   const capacity = new StoreCapacity({ kind: 'redis', space }, { now: () => 0, after: () => ({ cancel() {} }) });
   const use = { group: 'main', logBytes: 60 * MEGABYTE, keptBytes: 60 * MEGABYTE, canShrink: false, advice: () => '' };
-  capacity.reserve({ use, heldSinceMs: Infinity, giveBack() {} }, 0);
+  const addGroup = (heldSinceMs: number) => {
+    const user = { use, heldSinceMs, giveBack() {} };
+    capacity.reserve(user, 0);
+    return user;
+  };
+  addGroup(Infinity);
   const move = (pages: number) => {
     for (let count = 0; count < pages; count++) capacity.wrote(PAGE_BYTES, true);
     return capacity.roomFor(0);
   };
-  return { space, capacity, move };
+  return { space, capacity, addGroup, move };
 }
 
 test('moves do not use up the reserve of a store whose trims keep up with them', () => {
@@ -27,4 +32,12 @@ test('a store whose trims lag refuses further moves, and accepts them again when
   assert.ok(move(1000) < ROOM.removals);
   space.free = 2 * MEGABYTE;
   assert.equal(capacity.roomFor(0), ROOM.deletes);
+});
+
+test('of the groups in a full store, the one that holds the oldest records borrows first', () => {
+  const { capacity, addGroup } = fullStore(2);
+  const [newer, older] = [addGroup(2000), addGroup(1000)];
+  assert.deepEqual([capacity.isNextToMove(newer), capacity.isNextToMove(older)], [false, true]);
+  older.heldSinceMs = 3000;
+  assert.deepEqual([capacity.isNextToMove(newer), capacity.isNextToMove(older)], [true, false]);
 });

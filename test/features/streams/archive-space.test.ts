@@ -86,7 +86,7 @@ test('a store that several groups have filled with garbage gets out of that, too
     for (let at = 0; at < count; at++) await write('kv', { op: 'put', key: 'k' }, 20_000);
   };
   await inEach(({ checkpoints }) => checkpoints.setRetention({ keepBytes: MEGABYTE, trimming: 'paused' }));
-  for (let at = 0; at < 560; at++) await write('stream', { op: 'append', stream: 's' }, 4000);
+  for (let at = 0; at < 400; at++) await write('stream', { op: 'append', stream: 's' }, 4000);
   await assert.rejects(writeKeys(1000), FULL);
   for (const name of groups) {
     await cluster.result(cluster.group('a', name).checkpoints.setRetention({ trimming: 'running' }));

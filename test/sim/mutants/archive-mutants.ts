@@ -58,8 +58,8 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   scripted(
     'a group borrows the space that older groups need',
     { 'oldest-group-moves-first': ['own === Infinity', 'true'] },
-    'test/features/streams/archive-space.test.ts',
-    'a store that several groups have filled with garbage gets out of that, too',
+    'test/engine/borrowed-reserve.test.ts',
+    'of the groups in a full store, the one that holds the oldest records borrows first',
   ),
   scripted(
     'a follower that trims late never gets its reserve back',
