@@ -62,6 +62,12 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'of the groups in a full store, the one that holds the oldest records borrows first',
   ),
   scripted(
+    'a full store ignores the size of its pages',
+    { 'pages-take-space': instead('diskBytes - pageBytes - (mark.diskBytes - mark.pageBytes) >= bytesMax') },
+    'test/state/log-marks.test.ts',
+    'pages do not count for keepBytes, but they do for the space of a full store',
+  ),
+  scripted(
     'a follower that trims late never gets its reserve back',
     { 'late-trims-repay-moves': skip },
     'test/engine/borrowed-reserve.test.ts',
