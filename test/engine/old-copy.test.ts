@@ -61,15 +61,20 @@ for (const earlierStarts of [0, 2]) {
   });
 }
 
-test('a node with an old copy does not vote while the report of its peer is lost', async () => {
+/** Copies the disk of a follower, whose peers then see it start once more. */
+async function withCopiedDisk() {
   const cluster = await Cluster.start();
   const { master, others } = cluster;
   const [node = '', away = ''] = others;
-  // The disk is copied, and the peers see the node start once more.
   cluster.kill(node);
   const putBack = cluster.copyDisk(node);
   await cluster.startNode(node);
   await cluster.run(2000);
+  return { cluster, master, node, away, putBack };
+}
+
+test('a node with an old copy does not vote while the report of its peer is lost', async () => {
+  const { cluster, master, node, away, putBack } = await withCopiedDisk();
 
   // Only the master and the node have the next value. The master dies, and the node forgets its vote.
   cluster.kill(away);
@@ -90,13 +95,7 @@ test('a node with an old copy does not vote while the report of its peer is lost
 });
 
 test('a node with an old copy takes no part in a read while the report of its peer is lost', async () => {
-  const cluster = await Cluster.start();
-  const { master, others } = cluster;
-  const [node = '', away = ''] = others;
-  cluster.kill(node);
-  const putBack = cluster.copyDisk(node);
-  await cluster.startNode(node);
-  await cluster.run(2000);
+  const { cluster, master, node, away, putBack } = await withCopiedDisk();
 
   // The third node keeps running, so it has no open vote that a read would have to wait for.
   cluster.mute(away);
