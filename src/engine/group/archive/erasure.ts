@@ -95,13 +95,18 @@ export class Erasure {
     const days = Math.ceil(keepDays - (end.timeMs - mark.timeMs) / DAY_MS);
     const both = [
       ...(days > 0 ? [days === 1 ? '1 day' : `${days} days`] : []),
-      ...(instances > 0 ? [instances === 1 ? '1 more instance' : `${instances} more instances`] : []),
+      ...(instances > 0
+        ? [instances === 1 ? '1 more instance' : `${instances.toLocaleString('en')} more instances`]
+        : []),
     ];
     const isPassed = both.length === 0 || bytes <= 0;
-    const limits = isPassed ? [] : [`after ${both.join(' and ')}, or ${sizeOf(bytes)} more of log`];
+    const passed = `after ${both.join(' and ')}, after ${sizeOf(bytes)} more of log, or with a shorter retention`;
+    const limits = isPassed ? [] : [passed];
     const when = [...(trimming === 'paused' ? ['when trimming is running'] : []), ...limits].join(', and ') || 'now';
     const instanceId = skipped.idOf(cut);
-    const detail = `the retention may still keep values of streams that were deleted or truncated, last in instance ${instanceId}; compact again ${when}`;
+    const first = skipped.idOf(this.#firstStored);
+    const which = first === instanceId ? `in instance ${first}` : `between the instances ${first} and ${instanceId}`;
+    const detail = `values of streams that were deleted or truncated ${which} are still kept; compact again ${when}`;
     return { group, instanceId, detail };
   }
 }

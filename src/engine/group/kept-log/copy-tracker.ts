@@ -223,8 +223,16 @@ export class CopyTracker {
     const hasSpace = capacity.hasSpare(missingBytes);
     const lack = `this node lacks about ${Math.max(1, Math.ceil(missingBytes / MEGABYTE))} MB of older values`;
     const copying = hasTheirs ? 'which no member has reported' : this.#describeCopying(members);
-    const detail = `${lack}, ${hasSpace ? copying : 'and has no space for them; add space, or shorten the retention'}`;
+    const detail = `${lack}, ${hasSpace ? copying : `and has no space for them; ${this.#spaceAdvice}`}`;
     return [{ name, ok: hasTheirs || role === 'observer', code: 'catching-up', detail }];
+  }
+
+  /** Other members with more space keep some garbage between the old values of streams, which a compaction removes. */
+  get #spaceAdvice(): string {
+    const { replicated } = this.#group;
+    return replicated.firstOfStreams() < replicated.metadata.marks.expiredBefore(replicated.settings.retention)
+      ? 'add space, shorten the retention, or run paxmesh compact on another node'
+      : 'add space, or shorten the retention';
   }
 
   /** Returns the kept instances that these members have reported they can read. */
