@@ -2,6 +2,7 @@
 import { isPaxmeshError } from '@paxmesh/client/errors.js';
 import { useSignal } from '@preact/signals';
 import { hrefTo } from './address.js';
+import { status } from './cluster.js';
 import { count, moment } from './format.js';
 import { holderOf } from './health.js';
 import { Metadata, Preview, textOf, type Value } from './log-values.js';
@@ -133,6 +134,8 @@ export function StreamView({ name }: { readonly name: string }) {
 
 function Row({ item, isOpen, toggle }: { readonly item: Item; readonly isOpen: boolean; readonly toggle: () => void }) {
   const value = { ...item, machine: 'log' };
+  const instance = count(item.instanceId);
+  const isInLog = item.instanceId >= (status.value?.firstKept ?? 0);
   return (
     <>
       <tr class={isOpen ? 'open' : ''} onClick={toggle}>
@@ -148,7 +151,7 @@ function Row({ item, isOpen, toggle }: { readonly item: Item; readonly isOpen: b
           <Preview value={value} />
         </td>
         <td class="number wide">
-          <a href={hrefTo(['log', '', String(item.instanceId)])}>{count(item.instanceId)}</a>
+          {isInLog ? <a href={hrefTo(['log', '', String(item.instanceId)])}>{instance}</a> : instance}
         </td>
       </tr>
       {isOpen && (

@@ -21,7 +21,8 @@ export function Consumers() {
   );
 }
 
-function Row({ item: { name, streamPrefix, machines, next, lagMs, isTrimmed } }: { readonly item: ConsumerStatus }) {
+function Row({ item }: { readonly item: ConsumerStatus }) {
+  const { name, streamPrefix, machines, next, lagMs, isTrimmed, resetFrom } = item;
   return (
     <>
       <tr>
@@ -39,7 +40,7 @@ function Row({ item: { name, streamPrefix, machines, next, lagMs, isTrimmed } }:
         <tr class="details">
           <td colspan={3} class="muted">
             <span class="error">Its next values were trimmed.</span> To skip them, run{' '}
-            <code>paxmesh consumers reset</code> with <code>--from earliest</code>.
+            <code>paxmesh consumers reset</code> with <code>--from {resetFrom}</code>.
           </td>
         </tr>
       )}

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { streamsIn } from '../../../src/engine/group/archive/pieces.js';
 import { nextBatch } from '../../../src/features/consumers/batches.js';
 import { cursorOf } from '../../../src/features/consumers/consumers.js';
+import { findStart } from '../../../src/features/consumers/start.js';
 import { statusOf } from '../../../src/features/consumers/status.js';
 import { packPage, packPiece } from '../../../src/state/format/stream-page.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
@@ -68,6 +69,15 @@ test('a time finds its value in a page', async () => {
   assert.deepEqual([await consume(cluster, 'newer'), await consume(cluster, 'all')], [newer, [...older, ...newer]]);
 });
 
+test('a time finds its value in a page if the log begins with a hole', async () => {
+  const cluster = await started({ nodes: ['a'], wallMs: Date.UTC(2026) });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster);
+  await cluster.result(cluster.group('a').checkpoints.take());
+  await damage(cluster, ['a'], cluster.group('a').log.firstKept);
+  assert.deepEqual(await load(cluster, 'a', 's', '2001-01-01T00:00:00Z'), lines);
+});
+
 test('a follower only gets the last mark of a deleted stream, also after the pages were moved again', async () => {
   const cluster = await started();
   const kept = await append(cluster, 'kept');
@@ -115,10 +125,41 @@ test('a consumer fails if a move drops a value that it has not handled, until it
   const { log } = cluster.group('a');
   const failed = consumerOf(cluster, 'order/');
   await assert.rejects(consume(cluster, 'order/'), { ...TRIMMED, details: { firstKept: 0, next: failed.instance } });
-  assert.equal(statusOf(failed, log.applied, log).isTrimmed, true);
+  const { isTrimmed, resetFrom } = statusOf(failed, log.applied, log);
+  assert.deepEqual([isTrimmed, resetFrom], [true, failed.instance]);
   assert.deepEqual(await consume(cluster, 'order/kept'), kept);
   await send(cluster, 'consumer', { op: 'reset', name: 'order/', instance: failed.instance, wallMs: 0 });
   assert.deepEqual(await consume(cluster, 'order/'), [...kept, mark]);
+});
+
+test('a reset that skips dropped values repeats none that the consumer has handled', async () => {
+  const cluster = await started();
+  await append(cluster, 'old');
+  const appends = ['x', 'gone', 'y'].map((stream) => ({ append: { stream, value: 1 } }));
+  const { instanceId } = await transact(cluster, appends);
+  await createConsumer(cluster, 'c');
+  assert.equal((await consume(cluster, 'c', 1)).length + (await consume(cluster, 'c', 1)).length, 2);
+  const mark = await remove(cluster, 'gone');
+  await addGarbage(cluster);
+  const { log } = cluster.group('a');
+  const { resetFrom = assert.fail() } = statusOf(consumerOf(cluster, 'c'), log.applied, log);
+  const start = await cluster.result(
+    findStart(resetFrom, consumerOf(cluster, 'c'), cluster.group('a'), cluster.node('a')),
+  );
+  await send(cluster, 'consumer', { op: 'reset', name: 'c', ...start });
+  assert.deepEqual(await consume(cluster, 'c'), [`${instanceId} y 1`, `${mark.instanceId} gone 2`]);
+});
+
+test('a batch that a move and a reset overtake is empty, instead of lacking the dropped values', async () => {
+  const cluster = await started();
+  await append(cluster, 'kept');
+  await append(cluster, 'gone');
+  await createConsumer(cluster, 'c');
+  const before = consumerOf(cluster, 'c');
+  await remove(cluster, 'gone');
+  await addGarbage(cluster);
+  await send(cluster, 'consumer', { op: 'reset', name: 'c' });
+  assert.deepEqual((await cluster.result(nextBatch(before, 10, cluster.group('a')))).values, []);
 });
 
 test('a batch that was read before a move can be saved, but one that the move overtakes fails', async () => {
@@ -294,7 +335,10 @@ test('a compaction removes a deleted stream from pages and from the disks, or sa
   const { instanceId } = await remove(cluster, 'secret');
   const [[remaining] = []] = await compact();
   assert.deepEqual([remaining?.group, remaining?.instanceId, isOnDisk()], ['main', instanceId, [true, true, true]]);
-  assert.match(remaining?.detail ?? '', /; compact again after 60 more instances, or \d+ MB more of log$/);
+  assert.match(
+    remaining?.detail ?? '',
+    / between the instances \d+ and \d+ are still kept; compact again after 60 more instances, after \d+ MB more of log, or /,
+  );
   await addGarbage(cluster, KEEP_INSTANCES + 1, 1);
   assert.deepEqual(isOnDisk(), [true, true, true]);
   assert.deepEqual(

@@ -39,9 +39,27 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a batch that a move has overtaken is returned',
-    { 'batches-check-the-present-row': ['present ?? consumer', 'consumer'] },
+    { 'batches-check-the-present-row': ['present', 'consumer'] },
     READERS,
     'a batch that was read before a move can be saved, but one that the move overtakes fails',
+  ),
+  scripted(
+    'a reset hides what a move has dropped from a running batch',
+    { 'batches-belong-to-their-row': never },
+    READERS,
+    'a batch that a move and a reset overtake is empty, instead of lacking the dropped values',
+  ),
+  scripted(
+    'a reset past dropped values repeats a part of its instance',
+    { 'skipping-repeats-nothing': instead('handled: 0') },
+    READERS,
+    'a reset that skips dropped values repeats none that the consumer has handled',
+  ),
+  scripted(
+    'a hole at the beginning of the log hides the pages from a reader with a time',
+    { 'times-are-sought-before-holes': instead('found > 0') },
+    READERS,
+    'a time finds its value in a page if the log begins with a hole',
   ),
   scripted(
     'a move ignores the consumers that its own instance creates',
