@@ -218,6 +218,8 @@ const FAULTS: Readonly<Record<string, (trial: Trial) => Promise<void>>> = {
     await pool.untilReady();
     await useCopy();
     await eventually(`${node} stops voting`, async () => OLD_COPY_REPORT.test(await readiness(trial.pick(pool.nodes))));
+    // The copy has the claim of the stopped process. Until another one has replaced that, a new process could get the node itself.
+    await trial.holderOf(node);
     // A new process must not wait for a node that needs an operator.
     await trial.start(1);
     await trial.progress();
