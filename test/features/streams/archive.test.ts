@@ -11,6 +11,7 @@ import { jsonDraft } from '../../../src/state/state-machine.js';
 import { ARCHIVE, packMove } from '../../../src/state/stream-archive.js';
 import { damage } from '../../engine/kept-log.js';
 import { KEEP_INSTANCES, VALUE_BYTES_MAX } from '../../sim/cluster.js';
+import { VirtualClock } from '../../sim/virtual-clock.js';
 import {
   ALL_STREAMS,
   addGarbage,
@@ -76,6 +77,17 @@ test('a time finds its value in a page if the log begins with a hole', async () 
   await cluster.result(cluster.group('a').checkpoints.take());
   await damage(cluster, ['a'], cluster.group('a').log.firstKept);
   assert.deepEqual(await load(cluster, 'a', 's', '2001-01-01T00:00:00Z'), lines);
+});
+
+test('a time finds its value in a page if the clocks were set back after it', async (t) => {
+  const cluster = await started({ nodes: ['a'], wallMs: Date.UTC(2026) });
+  await append(cluster, 's');
+  await cluster.run(1000);
+  const time = new Date(cluster.time.now).toISOString();
+  const lines = await append(cluster, 's');
+  t.mock.method(VirtualClock.prototype, 'wallMs', () => Date.UTC(2025));
+  await addGarbage(cluster);
+  assert.deepEqual(await load(cluster, 'a', 's', time), lines);
 });
 
 test('a follower only gets the last mark of a deleted stream, also after the pages were moved again', async () => {

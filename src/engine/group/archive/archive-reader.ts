@@ -114,6 +114,12 @@ export class ArchiveReader {
     return this.#read(id, select, stream, 0);
   }
 
+  /** Returns whether any page has a value with this time or a later one. */
+  hasTime(wallMs: Millis): boolean {
+    for (const { latestMs } of this.#archive?.pagesFrom(0) ?? []) if (latestMs >= wallMs) return true;
+    return false;
+  }
+
   /**
    * Returns the first moved instance with this time or a later one, or else the end of the archive. Like LogQueries.firstAt, returns 0
    * if it may have been dropped, and a hole if it may be in that.
