@@ -6,22 +6,33 @@ import { copyGroup, gather } from '../../../src/engine/offline/gather-groups.js'
 import { readableLog } from '../../../src/engine/offline/readable-log.js';
 import { planRecovery } from '../../../src/engine/offline/recover-group.js';
 import { rangeAt } from '../../../src/engine/ranges.js';
+import { jsonDraft } from '../../../src/state/state-machine.js';
 import { MemoryDisk } from '../../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { hasEntries, isReady, NEARLY_FULL } from '../../engine/kept-log.js';
 import { Cluster } from '../../sim/cluster.js';
 import { addGarbage, append, archiveOf, follow, instanceIn, load, retain, started } from './archived.js';
 
-/** `c` has the first 20 values in pages and the others in its log. Then the others move both, and `c` installs their checkpoint. */
-async function installedWithoutPages() {
+/**
+ * `c` has the first 20 values in pages and the others in its log. Then the others move both, and `c` installs their checkpoint. With
+ * `idleMs` of 0, no renewal follows the last value, so the store of `c` only has it as a vote.
+ */
+async function installedWithoutPages(idleMs = 1500) {
   const cluster = await started({ leaseMs: 1000 });
   const lines = await append(cluster, 's', 20, 5000);
   await addGarbage(cluster, 150);
   assert.ok(cluster.disk('c').first > instanceIn(lines.at(-1)));
   lines.push(...(await append(cluster, 's', 20, 5000)));
-  await cluster.run(1500);
+  await cluster.until('c has applied them', () => cluster.group('c').log.applied >= instanceIn(lines.at(-1)));
+  await cluster.run(idleMs);
   cluster.kill('c');
   await cluster.run(3000);
+  await moveAndInstall(cluster, lines);
+  return { cluster, lines };
+}
+
+/** The others move these values while `c` is down. It then installs their checkpoint, but gets no entries. */
+async function moveAndInstall(cluster: Cluster, lines: readonly string[]): Promise<void> {
   await addGarbage(cluster, 300);
   assert.ok(cluster.disk('a').first > instanceIn(lines.at(-1)));
   for (const id of ['a', 'b']) await cluster.result(cluster.group(id).checkpoints.take());
@@ -29,7 +40,6 @@ async function installedWithoutPages() {
   await cluster.startNode('c');
   await cluster.until('c has installed', () => cluster.events.some(({ name }) => name === 'installed'));
   await cluster.run(1500);
-  return { cluster, lines };
 }
 
 async function planOnC(cluster: Cluster) {
@@ -64,6 +74,32 @@ test('a recovery from a node that has installed a checkpoint, but lacks the new 
   await addGarbage(cluster, 300, 10_000, 'c');
   assert.ok(cluster.logBytes('c') < 3_000_000);
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
+});
+
+test('such a recovery also keeps the last value that the node had applied, which its store only has as a vote', async () => {
+  const { cluster, lines } = await installedWithoutPages(0);
+  await recoverC(cluster);
+  assert.deepEqual(await load(cluster, 'c', 's'), lines);
+});
+
+test('such a recovery does not restore a page from a vote that was not chosen', async () => {
+  const cluster = await started({ leaseMs: 1000 });
+  await cluster.result(cluster.group('c').master.transfer('c'));
+  await append(cluster, 's', 2);
+  await cluster.run(100);
+  const instance = cluster.group('c').log.lastChosen + 1;
+  cluster.isLost = ({ from }) => from === 'c';
+  const draft = { machine: 'stream', ...jsonDraft({ op: 'append', stream: 's', value: 'not chosen' }) };
+  void cluster.group('c').proposals.submit(draft).catch(String);
+  await cluster.until('c has voted', () => cluster.disk('c').record(instance) !== undefined);
+  cluster.kill('c');
+  cluster.isLost = () => false;
+  const lines = await append(cluster, 's');
+  assert.equal(instanceIn(lines[0]), instance);
+  await cluster.run(3000);
+  await moveAndInstall(cluster, lines);
+  await recoverC(cluster);
+  await assert.rejects(load(cluster, 'c', 's', '3'), { code: 'instance-lost' });
 });
 
 test('a recovery into another store takes along what replaces the missing pages', async () => {

@@ -1,5 +1,5 @@
 // Mistakes around moved values that few seeds reach: recoveries from a node without the pages, races with consumers, and full stores.
-import { instead, type Mutant, never, scripted, skip } from './mutant.js';
+import { always, instead, type Mutant, never, scripted, skip } from './mutant.js';
 
 const COPIES = 'test/features/streams/archive-copies.test.ts';
 const READERS = 'test/features/streams/archive.test.ts';
@@ -7,6 +7,18 @@ const RECOVERY = 'a recovery from a node that has installed a checkpoint, but la
 
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   scripted('old pages are no source for lost ones', { 'old-pages-fill-holes': skip }, COPIES, RECOVERY),
+  scripted(
+    'a node installs a checkpoint without proving its last vote',
+    { 'pages-prove-votes': never },
+    COPIES,
+    'such a recovery also keeps the last value that the node had applied, which its store only has as a vote',
+  ),
+  scripted(
+    'any page proves a vote',
+    { 'pages-prove-votes': always },
+    COPIES,
+    'such a recovery does not restore a page from a vote that was not chosen',
+  ),
   scripted(
     'a node ignores the holes that another one has recorded',
     { 'recorded-holes-are-suspect': ['hasHoles ||', ''] },
@@ -57,9 +69,15 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a hole at the beginning of the log hides the pages from a reader with a time',
-    { 'times-are-sought-before-holes': instead('found > 0') },
+    { 'times-are-sought-before-holes': instead('found > 0'), 'times-are-sought-in-pages': instead('true') },
     READERS,
     'a time finds its value in a page if the log begins with a hole',
+  ),
+  scripted(
+    'a clock that was set back hides the pages from a reader with a time',
+    { 'times-are-sought-in-pages': instead('true') },
+    READERS,
+    'a time finds its value in a page if the clocks were set back after it',
   ),
   scripted(
     'a move ignores the consumers that its own instance creates',

@@ -10,7 +10,7 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'installing a checkpoint drops the open vote',
-    { 'install-keeps-the-vote': instead('const vote = [];') },
+    { 'install-keeps-the-vote': instead('const open = [];') },
     'test/engine/last-copy.test.ts',
     'a vote with the last copy of a value survives a checkpoint that has passed it, and a restart',
   ),

@@ -13,6 +13,8 @@ import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
 import { TEACH_ENTRIES_MAX } from '../../../core/limits.js';
+import { pageIn, streamValuesIn } from '../../../state/format/batch.js';
+import { isHole, readPage } from '../../../state/format/stream-page.js';
 import type { LogMark } from '../../../state/metadata/log-marks.js';
 import type { ReplicatedState } from '../../../state/replicated-state.js';
 import { InstanceLost, nullIfRefused, PaxmeshError } from '../../errors.js';
@@ -283,10 +285,42 @@ export class KeptLog {
     if (this.#answers >= ANSWERS_MAX || loop.replica === null || health.isCorrupt) return;
     this.#answers++;
     const holding = await storedLog.holding(from, limit).catch(unlessBroken(UNKNOWN));
+    const movedChecksum = holding.lacks === null ? null : await this.#movedChecksum(from).catch(unlessBroken(null));
     this.#answers--;
     // A peer with an outdated membership must not get a confirmation, or it would report a loss without asking the new members.
     const lacks = logFetcher.areUnchangedSince(membersSince) ? holding.lacks : null;
-    loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore: this.#index.forgottenBefore });
+    const { forgottenBefore } = this.#index;
+    loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore, movedChecksum });
+  }
+
+  /** Returns the checksum of an instance from the page that has its values of streams, or null if this store has no such page. */
+  async #movedChecksum(instance: InstanceId): Promise<number | null> {
+    const { replicated, storedLog } = this.#group;
+    const { skipped } = replicated.metadata;
+    const first = skipped.idOf(instance);
+    const [row] = replicated.features.archive?.pagesFrom(first) ?? [];
+    if (row === undefined || row.first > first) return null;
+    const [entry] = await storedLog.read(skipped.numberOf(row.instance), 1, 1);
+    const page = entry && pageIn(entry.value.bytes);
+    const [piece] = page === undefined ? [] : readPage(page, { first, end: first + 1 });
+    return piece === undefined || isHole(piece) ? null : piece.checksum;
+  }
+
+  /**
+   * Finds out whether this node's open vote was chosen, before it installs a checkpoint of `through`. After a restart, the last value that
+   * a follower has applied is such a vote (stored-log.ts). If its values of streams were moved since, the next instance is trimmed
+   * everywhere and can't prove it. A recovery from this node would then lose them, until it has copied their page.
+   */
+  async proveOpenVote(through: InstanceId): Promise<void> {
+    const { logFetcher, storedLog } = this.#group;
+    const vote = await storedLog.readOpenVote().catch(unlessBroken(undefined));
+    if (vote === undefined || vote.instance > through || streamValuesIn(vote.value.bytes).length === 0) return;
+    for (const peer of logFetcher.members) {
+      const reply = await logFetcher.ask(peer, vote.instance, 1);
+      const checksum = reply?.entries[0]?.checksum ?? reply?.movedChecksum ?? null;
+      if (checksum === vote.checksum) storedLog.wasChosen(vote);
+      if (checksum !== null) return;
+    }
   }
 }
 

@@ -51,6 +51,8 @@ export class StoredLog {
   #chosen: Ranges = [];
   /** The instance of the newest record at the last load, if that was a vote. */
   #loadedVote: InstanceId | null = null;
+  /** A vote that turned out to be chosen, although the replica hasn't learned that. */
+  #provenVote: Pick<Entry, 'instance' | 'checksum'> | null = null;
   #holes: Ranges = [];
   #undecided: Ranges = [];
   /** Former holes whose records aren't on disk yet. */
@@ -86,6 +88,7 @@ export class StoredLog {
     const end = last === null ? firstKept : last.instance + Number(last.chosen);
     this.#chosen = [...without(detached, this.#undecided), { first: firstKept, end }];
     this.#loadedVote = last?.chosen === false ? last.instance : null;
+    this.#provenVote = null;
     this.#detaching = Promise.resolve();
     this.#extending = Promise.resolve();
   }
@@ -138,6 +141,15 @@ export class StoredLog {
     return isVote ? [{ first, end: first + 1 }] : [];
   }
 
+  /** Whether the open vote is still the one that was proved, because a late proposer can replace it. */
+  get #isVoteProven(): boolean {
+    const { replica } = this.#group.loop;
+    const proven = this.#provenVote;
+    if (proven?.instance !== this.#chosenEnd) return false;
+    const vote = replica?.open === proven.instance ? replica.acceptor.vote : null;
+    return vote === null || vote.checksum === proven.checksum;
+  }
+
   /** Where the store must not be read. */
   get #gaps(): Ranges {
     return this.#filling.length === 0 ? this.#holes : unionOf(this.#holes, this.#filling);
@@ -160,6 +172,17 @@ export class StoredLog {
       this.failedToRead(from);
       return [];
     }
+  }
+
+  /** Returns the newest record, if that's a vote. Throws if the store fails. */
+  async readOpenVote(): Promise<Entry | undefined> {
+    const [vote] = this.#openVote;
+    return vote && (await this.holding(vote.first, 1)).votes[0];
+  }
+
+  /** Called when another member has confirmed the open vote, so that `detach` keeps it as an entry. */
+  wasChosen({ instance, checksum }: Entry): void {
+    this.#provenVote = { instance, checksum };
   }
 
   /** Called when the store works, but doesn't return this record. */
@@ -230,8 +253,10 @@ export class StoredLog {
    * when that is on disk.
    */
   detach(instance: InstanceId): Promise<unknown> {
-    const log = { first: this.#group.logCache.storeStart, end: this.#chosenEnd };
-    const vote = clipRanges(this.#openVote, { first: log.first, end: instance });
+    const first = this.#group.logCache.storeStart;
+    const open = clipRanges(this.#openVote, { first, end: instance });
+    const vote = this.#isVoteProven ? [] : open;
+    const log = { first, end: this.#chosenEnd + open.length - vote.length };
     this.#chosen = [...clipRanges(this.#chosen, { first: 0, end: log.first }), log];
     this.#cuts++;
     const marks = this.#mark(this.#holes, unionOf(this.#undecided, vote));
