@@ -188,6 +188,16 @@ describe('the mesh', () => {
     assert.equal(a.events[0]?.fields['reason'], 'not ready');
   });
 
+  test('a peer that is too slow for the handshake does not count as refusing this node', async (context) => {
+    const port = await freePort();
+    const frozen = new WebSocketServer({ port, host: '127.0.0.1' });
+    context.after(() => frozen.close());
+    const a = await start('a');
+    a.transport.setPeers([{ id: 'b', url: `http://127.0.0.1:${port}` }]);
+    await until('the dial has failed', () => a.events.some(({ fields }) => fields['reason'] === 'handshake timed out'));
+    assert.equal(a.transport.refusalOf('b'), null);
+  });
+
   test('a copy of a member is refused while the member is down, wherever it claims to be', async () => {
     const [b, down] = [await start('b'), `http://127.0.0.1:${await freePort()}`];
     b.transport.setPeers([{ id: 'a', url: down }]);
