@@ -11,15 +11,15 @@ const ANSWER_MS = 500;
 
 /** The names complete "node a …" in the story. */
 const FAULTS: Readonly<Record<string, Fault>> = {
-  'is killed': async ({ random }, node) => {
+  'is killed': async (scene, node) => {
     await node.kill();
-    await pause(random.below(3000));
-    node.startIfStopped();
+    await pause(scene.random.below(3000));
+    restart(scene, node);
   },
   'loses power': async (scene, node) => {
     cutPower(scene, node);
     await pause(scene.random.below(5000));
-    node.startIfStopped();
+    restart(scene, node);
   },
   'and all others lose power': async (scene) => {
     // Others may join meanwhile.
@@ -27,7 +27,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     for (const node of nodes) cutPower(scene, node);
     for (const node of nodes) {
       await pause(scene.random.below(1000));
-      node.startIfStopped();
+      restart(scene, node);
     }
   },
   'is frozen': async ({ random }, node) => {
@@ -52,17 +52,17 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     await pause(random.below(8000));
     network.heal();
   },
-  'is restarted with another lease': async ({ random }, node) => {
+  'is restarted with another lease': async (scene, node) => {
     await node.stop();
-    node.settings = { ...node.settings, PAXMESH_LEASE_MS: String(1000 + random.below(10_000)) };
-    node.startIfStopped();
+    node.settings = { ...node.settings, PAXMESH_LEASE_MS: String(1000 + scene.random.below(10_000)) };
+    restart(scene, node);
   },
   'is restarted while all clients rest': async (scene, node) => {
     const restMs = 5000 + scene.random.below(20_000);
     scene.rest(restMs);
     await pause(restMs - 3000);
     await node.stop();
-    node.startIfStopped();
+    restart(scene, node);
   },
   'has a full disk': async ({ random, simulation: { nodes } }, node) => {
     nodes.diskOf(node).capacity = 0;
@@ -114,4 +114,9 @@ export async function injectFaults(scene: Scene): Promise<void> {
     await FAULTS[name]?.(scene, node);
     story.add('fault', 'is over');
   }
+}
+
+/** The workload may have retired the node in the meantime. Nothing would ever stop it again, not even for a restore. */
+function restart({ cluster }: Scene, node: NodeProcess): void {
+  if (cluster.nodes.includes(node)) node.startIfStopped();
 }
