@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
 import type { GroupApi } from '../../src/engine/api.js';
+import { MARGIN } from '../../src/engine/group/lease/lease-keeper.js';
 import { Cluster, LEASE_MS } from '../sim/cluster.js';
 
 const ORDERS: readonly (readonly [string, (face: GroupApi, master: NodeId) => Promise<unknown>])[] = [
@@ -40,6 +41,17 @@ for (const [what, order] of ORDERS) {
     });
   }
 }
+
+test('a former master that loses its vote releases a lease that only the others still grant it', async () => {
+  const cluster = await Cluster.start();
+  const { master, others } = cluster;
+  const [other = ''] = others;
+  cluster.freeze(master, LEASE_MS * (1 - MARGIN));
+  await cluster.run(1000);
+  assert.deepEqual([holders(cluster, [master]), cluster.group(other).master.view().node], [[], master]);
+  await cluster.results([cluster.group(other).members.update(master, { role: 'observer' })]);
+  await cluster.until('another node is master', () => holders(cluster, others).length === 1);
+});
 
 test('removing a member that is not master does not change the lease', async () => {
   const cluster = await Cluster.start();

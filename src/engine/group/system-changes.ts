@@ -12,7 +12,7 @@ import type { MachineTimers } from './tasks/machine-timers.js';
 type Uses = Pick<
   GroupComponents,
   | ('changes' | 'clock' | 'groupsChanged' | 'id' | 'lease' | 'loop' | 'masterCounts' | 'membersChanged')
-  | ('name' | 'placement' | 'replicated' | 'reports' | 'time' | 'trace' | 'tracker')
+  | ('name' | 'placement' | 'replicated' | 'reports' | 'self' | 'time' | 'trace' | 'tracker')
 >;
 
 export class SystemChanges {
@@ -95,6 +95,9 @@ export class SystemChanges {
     reports.membersChanging(membership);
     tracker.changed(membership);
     if (placement !== null) lease.membersChanged(clock.now());
+    // A server that leaves waits for the next master's first entry. If its lease still lasts, master-tasks.ts hands that over.
+    if (members.some(({ id, role }) => id === this.#group.self && role !== 'voter'))
+      lease.releaseIfExpired(clock.now());
     this.quorumChanged();
     changes.membersChanged();
     membersChanged();
