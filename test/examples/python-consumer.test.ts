@@ -61,6 +61,6 @@ test('two copies count each value once through kill -9, and stop when values wer
   await exceedRetention(url, { keepStreams: false });
   await assert.rejects(promisify(execFile)(PYTHON, [PROGRAM], { env }), {
     code: 1,
-    stderr: /reset it from earliest\n$/,
+    stderr: /reset it from next\n$/,
   });
 });

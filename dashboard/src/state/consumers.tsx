@@ -22,7 +22,7 @@ export function Consumers() {
 }
 
 function Row({ item }: { readonly item: ConsumerStatus }) {
-  const { name, streamPrefix, machines, next, lagMs, isTrimmed, resetFrom } = item;
+  const { name, streamPrefix, machines, next, lagMs, isTrimmed } = item;
   return (
     <>
       <tr>
@@ -40,7 +40,7 @@ function Row({ item }: { readonly item: ConsumerStatus }) {
         <tr class="details">
           <td colspan={3} class="muted">
             <span class="error">Its next values were trimmed.</span> To skip them, run{' '}
-            <code>paxmesh consumers reset</code> with <code>--from {resetFrom}</code>.
+            <code>paxmesh consumers reset</code> with <code>--from next</code>.
           </td>
         </tr>
       )}

@@ -9,27 +9,20 @@ import { CONSUMER, CONSUMERS_MAX, type Consumer, hasWork, missesValues } from '.
 /** `applied` is the instance at which the consumer was read. */
 export function statusOf(consumer: Consumer, applied: InstanceId, log: GroupApi['log']) {
   const { name, streamPrefix, machines } = consumer;
-  const resetFrom = resetPointOf(consumer, log);
   return {
     name,
     streamPrefix,
     machines: machines?.split(',') ?? null,
     next: nextOf(consumer, applied),
     lagMs: lagMsOf(consumer),
-    isTrimmed: resetFrom !== null,
-    ...(resetFrom !== null && { resetFrom }),
+    isTrimmed: isTrimmed(consumer, log),
   };
 }
 
-/**
- * Returns where a consumer must be reset to skip the values that are gone, or null if none are. If a move has dropped them, `earliest`
- * is before its position, and would repeat everything that it has handled.
- */
-function resetPointOf(consumer: Consumer, log: GroupApi['log']): InstanceId | 'earliest' | null {
+function isTrimmed(consumer: Consumer, log: GroupApi['log']): boolean {
   const first = firstUnhandled(consumer, log);
-  if (first > consumer.last) return null;
-  if (first < log.firstKeptFor(valueFilterOf(consumer))) return 'earliest';
-  return missesValues(consumer, consumer) ? consumer.instance : null;
+  if (first > consumer.last) return false;
+  return first < log.firstKeptFor(valueFilterOf(consumer)) || missesValues(consumer, consumer);
 }
 
 /** Returns the instance before which the consumer has handled all its values. */

@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import { streamsIn } from '../../../src/engine/group/archive/pieces.js';
 import { nextBatch } from '../../../src/features/consumers/batches.js';
 import { cursorOf } from '../../../src/features/consumers/consumers.js';
-import { findStart } from '../../../src/features/consumers/start.js';
 import { statusOf } from '../../../src/features/consumers/status.js';
 import { packPage, packPiece } from '../../../src/state/format/stream-page.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
@@ -25,6 +24,7 @@ import {
   load,
   MEGABYTE,
   remove,
+  resume,
   retain,
   send,
   started,
@@ -136,15 +136,14 @@ test('a consumer fails if a move drops a value that it has not handled, until it
   await addGarbage(cluster);
   const { log } = cluster.group('a');
   const failed = consumerOf(cluster, 'order/');
-  await assert.rejects(consume(cluster, 'order/'), { ...TRIMMED, details: { firstKept: 0, next: failed.instance } });
-  const { isTrimmed, resetFrom } = statusOf(failed, log.applied, log);
-  assert.deepEqual([isTrimmed, resetFrom], [true, failed.instance]);
+  await assert.rejects(consume(cluster, 'order/'), { ...TRIMMED, details: { firstKept: 0 } });
+  assert.equal(statusOf(failed, log.applied, log).isTrimmed, true);
   assert.deepEqual(await consume(cluster, 'order/kept'), kept);
-  await send(cluster, 'consumer', { op: 'reset', name: 'order/', instance: failed.instance, wallMs: 0 });
+  await resume(cluster, 'order/');
   assert.deepEqual(await consume(cluster, 'order/'), [...kept, mark]);
 });
 
-test('a reset that skips dropped values repeats none that the consumer has handled', async () => {
+test('a reset from next repeats no value, however often it is sent', async () => {
   const cluster = await started();
   await append(cluster, 'old');
   const appends = ['x', 'gone', 'y'].map((stream) => ({ append: { stream, value: 1 } }));
@@ -153,13 +152,38 @@ test('a reset that skips dropped values repeats none that the consumer has handl
   assert.equal((await consume(cluster, 'c', 1)).length + (await consume(cluster, 'c', 1)).length, 2);
   const mark = await remove(cluster, 'gone');
   await addGarbage(cluster);
-  const { log } = cluster.group('a');
-  const { resetFrom = assert.fail() } = statusOf(consumerOf(cluster, 'c'), log.applied, log);
-  const start = await cluster.result(
-    findStart(resetFrom, consumerOf(cluster, 'c'), cluster.group('a'), cluster.node('a')),
-  );
-  await send(cluster, 'consumer', { op: 'reset', name: 'c', ...start });
+  await assert.rejects(consume(cluster, 'c'), TRIMMED);
+  const late = { op: 'resume', name: 'c', instance: await resume(cluster, 'c') };
+  await resume(cluster, 'c');
   assert.deepEqual(await consume(cluster, 'c'), [`${instanceId} y 1`, `${mark.instanceId} gone 2`]);
+  await send(cluster, 'consumer', late);
+  assert.deepEqual(await consume(cluster, 'c'), []);
+});
+
+test('a reset from next keeps the deleted values that a page still has', async () => {
+  const cluster = await started();
+  const kept = await append(cluster, 'kept');
+  await createConsumer(cluster, 'c');
+  await append(cluster, 'gone');
+  const mark = `${(await remove(cluster, 'gone')).instanceId} gone 2`;
+  const jobs = await append(cluster, 'job', 3);
+  await addGarbage(cluster);
+  const jobMark = `${(await remove(cluster, 'job')).instanceId} job 4`;
+  await assert.rejects(consume(cluster, 'c'), TRIMMED);
+  await resume(cluster, 'c');
+  assert.deepEqual(await consume(cluster, 'c'), [...kept, mark, ...jobs, jobMark]);
+});
+
+test('a reset from next passes a beginning of the log that was trimmed', async () => {
+  const cluster = await started();
+  await retain(cluster, { keepStreams: false });
+  await append(cluster, 'old');
+  await createConsumer(cluster, 'c');
+  await addGarbage(cluster);
+  const recent = await append(cluster, 'recent');
+  await assert.rejects(consume(cluster, 'c'), TRIMMED);
+  await resume(cluster, 'c');
+  assert.deepEqual(await consume(cluster, 'c'), recent);
 });
 
 test('a batch that a move and a reset overtake is empty, instead of lacking the dropped values', async () => {
@@ -170,8 +194,10 @@ test('a batch that a move and a reset overtake is empty, instead of lacking the 
   const before = consumerOf(cluster, 'c');
   await remove(cluster, 'gone');
   await addGarbage(cluster);
-  await send(cluster, 'consumer', { op: 'reset', name: 'c' });
-  assert.deepEqual((await cluster.result(nextBatch(before, 10, cluster.group('a')))).values, []);
+  for (const op of ['resume', 'reset']) {
+    await send(cluster, 'consumer', { op, name: 'c', instance: before.instance });
+    assert.deepEqual((await cluster.result(nextBatch(before, 10, cluster.group('a')))).values, [], op);
+  }
 });
 
 test('a batch that was read before a move can be saved, but one that the move overtakes fails', async () => {

@@ -16,7 +16,7 @@ export type StreamOrder = { readonly stream: string } & (
 
 export type ConsumerOrder = { readonly name: string } & (
   | { readonly op: 'create'; readonly streamPrefix: string; readonly instance: InstanceId }
-  | { readonly op: 'reset'; readonly instance: InstanceId }
+  | { readonly op: 'reset' | 'resume'; readonly instance: InstanceId }
   | { readonly op: 'save'; readonly cursor: string }
 );
 
@@ -36,6 +36,8 @@ export interface ModelValue extends Position {
   readonly wallMs: number;
   /** The instance in which it was deleted or truncated, or Infinity. A mark dies with the next deletion. */
   diedAt: InstanceId;
+  /** The instance of the first move that has left it out after it died, or Infinity. */
+  droppedAt: InstanceId;
   /** The instances that have it: its own, and then pages. */
   readonly copies: InstanceId[];
   /** The newest page for its range records a hole there. */
@@ -48,6 +50,8 @@ export interface ConsumerStart extends Position {
   /** The instance in which it was created or reset, and the end of the archive at that time. */
   readonly startedAt: InstanceId;
   readonly movedBefore: InstanceId;
+  /** The last instance in which it was told to skip what had been dropped, or -1. */
+  readonly resumedAt: InstanceId;
 }
 
 /** The command that is being applied. */
@@ -191,7 +195,7 @@ export class StreamsModel {
     { instance, index, wallMs }: Moment,
   ): void {
     const position = { instance, index, place: this.values.length - this.#placedBefore, wallMs };
-    const life = { diedAt: Infinity, copies: [instance], isInHole: false, restoredAt: -1 };
+    const life = { diedAt: Infinity, droppedAt: Infinity, copies: [instance], isInHole: false, restoredAt: -1 };
     const value = { ...content, ...position, ...life, stream: name, revision: stream.values.length + 1 };
     stream.values.push(value);
     stream.exists = !content.isMark;
@@ -203,11 +207,15 @@ export class StreamsModel {
     const former = this.positions.get(etag ?? '');
     if (order.op === 'create' && former !== undefined) return DONE;
     if (order.op !== 'create' && former === undefined) return refused('key-not-found');
-    let next = { instance: 0, place: 0, startedAt: now, movedBefore: this.movedBefore };
+    let next = { instance: 0, place: 0, startedAt: now, movedBefore: this.movedBefore, resumedAt: -1 };
     if (order.op === 'save') {
       const [instance, place, , basis] = order.cursor.split(':');
       if (basis !== etag) return refused('precondition-failed');
       next = { ...next, ...former, instance: Number(instance), place: Number(place) };
+    } else if (order.op === 'resume') {
+      const start = { instance: Math.min(order.instance, now), place: 0 };
+      next = { ...next, ...former, resumedAt: now };
+      if (isBefore(next, start)) next = { ...next, ...start };
     } else next.instance = Math.min(order.instance, now);
     this.#etags.set(order.name, `${now}.${index}`);
     this.positions.set(`${now}.${index}`, next);
@@ -246,6 +254,7 @@ export class StreamsModel {
 
   #leftOut(value: ModelValue, holes: readonly IdRange[], where: string): void {
     if (value.diedAt < Infinity) {
+      value.droppedAt = Math.min(value.droppedAt, this.movedAt);
       this.counts['dropped values'] = this.#dropped.add(value).size;
       return;
     }

@@ -62,10 +62,16 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a batch that a move and a reset overtake is empty, instead of lacking the dropped values',
   ),
   scripted(
-    'a reset past dropped values repeats a part of its instance',
-    { 'skipping-repeats-nothing': instead('handled: 0') },
+    'a reset from next repeats a part of its instance',
+    { 'resumes-only-move-forward': instead('instance >= consumer.instance') },
     READERS,
-    'a reset that skips dropped values repeats none that the consumer has handled',
+    'a reset from next repeats no value, however often it is sent',
+  ),
+  scripted(
+    'a reset from next hides the values that were deleted since the consumer began',
+    { 'resumes-keep-the-start': instead('startedAt: context.instance, dropped: null, etag: context.etag };') },
+    READERS,
+    'a reset from next keeps the deleted values that a page still has',
   ),
   scripted(
     'a hole at the beginning of the log hides the pages from a reader with a time',

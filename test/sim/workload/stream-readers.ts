@@ -4,7 +4,7 @@ import type { InstanceId } from '../../../src/core/ids.js';
 import type { GroupApi } from '../../../src/engine/api.js';
 import { PaxmeshError } from '../../../src/engine/errors.js';
 import type { FeedEvent } from '../../../src/engine/views.js';
-import { batchOf, nextBatch } from '../../../src/features/consumers/batches.js';
+import { batchOf, nextBatch, valueFilterOf } from '../../../src/features/consumers/batches.js';
 import { CONSUMER, type Consumer, cursorOf, hasWork } from '../../../src/features/consumers/consumers.js';
 import { pageOf } from '../../../src/features/streams/reading.js';
 import type { Stream } from '../../../src/features/streams/streams.js';
@@ -176,7 +176,7 @@ export class StreamReaders {
     }
   }
 
-  /** Handles one small batch, so that batches often end inside an instance. A consumer that has failed begins again. */
+  /** Handles one small batch, so that batches often end inside an instance. A consumer that has failed resumes, or begins again. */
   async #consume({ api, where }: Target, streamPrefix: string): Promise<void> {
     const { checker, clients, random } = this.#options;
     const name = `of-${streamPrefix}`;
@@ -193,7 +193,8 @@ export class StreamReaders {
         batch.code === 'instance-lost' || isExpired || ahead.some((value) => !this.#model.isOwed(value));
       demand(hasReason, 'streams-are-kept', () => `${where} fails ${name} at ${start.instance}: ${batch.message}`);
       this.counts['failed consumers']++;
-      return this.#begin('reset', name, streamPrefix, api);
+      const mayResume = batch.code === 'instance-trimmed' && random.below(2) === 0;
+      return mayResume ? this.#resume(row, api) : this.#begin('reset', name, streamPrefix, api);
     }
     const values = batch.values.map((json) => {
       const value = JSON.parse(json);
@@ -201,7 +202,9 @@ export class StreamReaders {
     });
     const due = this.#between(streamPrefix, start, { instance: batch.next.instance, place: batch.next.handled });
     const couldHave = ({ diedAt, instance }: ModelValue) => diedAt >= start.startedAt || instance >= start.movedBefore;
-    const expected = due.filter((value) => couldHave(value) || values.includes(value));
+    const expected = due.filter(
+      (value) => (couldHave(value) && value.droppedAt > start.resumedAt) || values.includes(value),
+    );
     demand(
       expected.length === values.length && expected.every((value, at) => value === values[at]),
       'consumers-miss-nothing',
@@ -210,6 +213,8 @@ export class StreamReaders {
       },
     );
     if (random.next() < 0.03) return this.#begin('reset', name, streamPrefix, api);
+    // Another process can have seen an earlier failure.
+    if (random.next() < 0.03) return this.#resume(row, api);
     await clients.submit(checker.group, { op: 'save', name, cursor: cursorOf(row, batch.next) });
   }
 
@@ -224,6 +229,13 @@ export class StreamReaders {
       checker.group,
       op === 'create' ? { op, name, streamPrefix, instance } : { op, name, instance },
     );
+  }
+
+  /** Lets a consumer skip the values that this node no longer has. */
+  async #resume(row: Consumer, { log }: GroupApi): Promise<void> {
+    const { checker, clients } = this.#options;
+    const instance = log.firstKeptFrom(row.instance, valueFilterOf(row));
+    await clients.submit(checker.group, { op: 'resume', name: row.name, instance });
   }
 
   /** Returns the value that a reader has got, which must be unchanged. */
