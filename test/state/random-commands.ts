@@ -71,7 +71,7 @@ export function randomContent(random: Random, lastInstance: number): Content {
       () => ({ op: 'create', name: consumer(), ...pick<Order>({ streamPrefix: 's/' }, { machines: 'log' }) }),
       () => ({ op: 'save', ...save() }),
       () => ({ op: 'reset', name: consumer(), ...maybe('instance', 0) }),
-      () => ({ op: 'resume', name: consumer(), instance: Math.max(lastInstance, 0) }),
+      () => ({ op: 'resume', name: consumer(), instance: random.below(50), startedAt: Math.max(lastInstance, 0) }),
       () => ({ op: 'delete', name: consumer() }),
     ],
   };

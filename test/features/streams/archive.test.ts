@@ -153,7 +153,7 @@ test('a reset from next repeats no value, however often it is sent', async () =>
   const mark = await remove(cluster, 'gone');
   await addGarbage(cluster);
   await assert.rejects(consume(cluster, 'c'), TRIMMED);
-  const late = { op: 'resume', name: 'c', instance: await resume(cluster, 'c') };
+  const late = await resume(cluster, 'c');
   await resume(cluster, 'c');
   assert.deepEqual(await consume(cluster, 'c'), [`${instanceId} y 1`, `${mark.instanceId} gone 2`]);
   await send(cluster, 'consumer', late);
@@ -172,6 +172,21 @@ test('a reset from next keeps the deleted values that a page still has', async (
   await assert.rejects(consume(cluster, 'c'), TRIMMED);
   await resume(cluster, 'c');
   assert.deepEqual(await consume(cluster, 'c'), [...kept, mark, ...jobs, jobMark]);
+});
+
+test('a reset from next neither discards a running batch, nor undoes a reset that overtakes it', async () => {
+  const cluster = await started();
+  const lines = await append(cluster, 's', 3);
+  await createConsumer(cluster, 'c');
+  const running = consumerOf(cluster, 'c');
+  const { next } = await cluster.result(nextBatch(running, 2, cluster.group('a')));
+  await resume(cluster, 'c');
+  await send(cluster, 'consumer', { op: 'save', name: 'c', cursor: cursorOf(running, next) });
+  assert.deepEqual(await consume(cluster, 'c'), lines.slice(2));
+  const late = await resume(cluster, 'c');
+  await send(cluster, 'consumer', { op: 'reset', name: 'c', instance: 0 });
+  await send(cluster, 'consumer', late);
+  assert.deepEqual(await consume(cluster, 'c'), lines);
 });
 
 test('a reset from next passes a beginning of the log that was trimmed', async () => {
@@ -194,10 +209,8 @@ test('a batch that a move and a reset overtake is empty, instead of lacking the 
   const before = consumerOf(cluster, 'c');
   await remove(cluster, 'gone');
   await addGarbage(cluster);
-  for (const op of ['resume', 'reset']) {
-    await send(cluster, 'consumer', { op, name: 'c', instance: before.instance });
-    assert.deepEqual((await cluster.result(nextBatch(before, 10, cluster.group('a')))).values, [], op);
-  }
+  await send(cluster, 'consumer', { op: 'reset', name: 'c' });
+  assert.deepEqual((await cluster.result(nextBatch(before, 10, cluster.group('a')))).values, []);
 });
 
 test('a batch that was read before a move can be saved, but one that the move overtakes fails', async () => {

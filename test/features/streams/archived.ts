@@ -2,7 +2,7 @@
 import type { InstanceId, NodeId } from '../../../src/core/ids.js';
 import { nextBatch } from '../../../src/features/consumers/batches.js';
 import { type Consumer, cursorOf, hasWork } from '../../../src/features/consumers/consumers.js';
-import { findNextKept, findStart } from '../../../src/features/consumers/start.js';
+import { findStart, resumeCommandOf } from '../../../src/features/consumers/start.js';
 import { pageOf, startOf } from '../../../src/features/streams/reading.js';
 import type { Stream } from '../../../src/features/streams/streams.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
@@ -109,11 +109,13 @@ export function consumerOf(cluster: Cluster, name: string, node = 'a'): Consumer
   return cluster.group(node).machines.present('consumer', name) as Consumer;
 }
 
-/** Resets a consumer from `next`, and returns the instance in that command. */
-export async function resume(cluster: Cluster, name: string): Promise<InstanceId> {
-  const instance = await cluster.result(findNextKept(consumerOf(cluster, name), cluster.group('a'), cluster.node('a')));
-  await send(cluster, 'consumer', { op: 'resume', name, instance });
-  return instance;
+/** Resets a consumer from `next`, and returns that command. */
+export async function resume(cluster: Cluster, name: string): Promise<object> {
+  const command = await cluster.result(
+    resumeCommandOf(consumerOf(cluster, name), cluster.group('a'), cluster.node('a')),
+  );
+  await send(cluster, 'consumer', command);
+  return command;
 }
 
 /** Reads and saves batches until the consumer has handled this many values, or all. */

@@ -16,7 +16,8 @@ export type StreamOrder = { readonly stream: string } & (
 
 export type ConsumerOrder = { readonly name: string } & (
   | { readonly op: 'create'; readonly streamPrefix: string; readonly instance: InstanceId }
-  | { readonly op: 'reset' | 'resume'; readonly instance: InstanceId }
+  | { readonly op: 'reset'; readonly instance: InstanceId }
+  | { readonly op: 'resume'; readonly instance: InstanceId; readonly startedAt: InstanceId }
   | { readonly op: 'save'; readonly cursor: string }
 );
 
@@ -52,6 +53,8 @@ export interface ConsumerStart extends Position {
   readonly movedBefore: InstanceId;
   /** The last instance in which it was told to skip what had been dropped, or -1. */
   readonly resumedAt: InstanceId;
+  /** The highest instance to which it was told to skip. Its ETag stays the same, so some nodes may still have the old position. */
+  readonly resumedTo: InstanceId;
 }
 
 /** The command that is being applied. */
@@ -207,15 +210,17 @@ export class StreamsModel {
     const former = this.positions.get(etag ?? '');
     if (order.op === 'create' && former !== undefined) return DONE;
     if (order.op !== 'create' && former === undefined) return refused('key-not-found');
-    let next = { instance: 0, place: 0, startedAt: now, movedBefore: this.movedBefore, resumedAt: -1 };
+    let next = { instance: 0, place: 0, startedAt: now, movedBefore: this.movedBefore, resumedAt: -1, resumedTo: 0 };
+    if (order.op === 'resume') {
+      const resumedTo = Math.max(former?.resumedTo ?? 0, Math.min(order.instance, now));
+      if (former?.startedAt === order.startedAt)
+        this.positions.set(etag ?? '', { ...former, resumedAt: now, resumedTo });
+      return DONE;
+    }
     if (order.op === 'save') {
       const [instance, place, , basis] = order.cursor.split(':');
       if (basis !== etag) return refused('precondition-failed');
-      next = { ...next, ...former, instance: Number(instance), place: Number(place) };
-    } else if (order.op === 'resume') {
-      const start = { instance: Math.min(order.instance, now), place: 0 };
-      next = { ...next, ...former, resumedAt: now };
-      if (isBefore(next, start)) next = { ...next, ...start };
+      next = { ...next, ...former, instance: Number(instance), place: Number(place), resumedTo: 0 };
     } else next.instance = Math.min(order.instance, now);
     this.#etags.set(order.name, `${now}.${index}`);
     this.positions.set(`${now}.${index}`, next);

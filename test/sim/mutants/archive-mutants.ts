@@ -69,9 +69,15 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a reset from next hides the values that were deleted since the consumer began',
-    { 'resumes-keep-the-start': instead('startedAt: context.instance, dropped: null, etag: context.etag };') },
+    { 'resumes-keep-the-start': instead('...position, dropped: null, startedAt: context.instance };') },
     READERS,
     'a reset from next keeps the deleted values that a page still has',
+  ),
+  scripted(
+    'a reset from next undoes a later reset',
+    { 'resumes-belong-to-their-start': instead('true') },
+    READERS,
+    'a reset from next neither discards a running batch, nor undoes a reset that overtakes it',
   ),
   scripted(
     'a hole at the beginning of the log hides the pages from a reader with a time',

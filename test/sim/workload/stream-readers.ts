@@ -183,9 +183,11 @@ export class StreamReaders {
     const row = api.machines.present(CONSUMER, name) as Consumer | null | undefined;
     if (row === null) return this.#begin('create', name, streamPrefix, api);
     if (row === undefined || !hasWork(row)) return;
-    const start = this.#model.positions.get(row.etag);
-    demand(start !== undefined, 'same-state', () => `${where} has the consumer ${name} with the ETag ${row.etag}`);
     const batch = await nextBatch(row, 1 + random.below(random.below(2) === 0 ? 2 : 12), api).catch(gone);
+    const saved = this.#model.positions.get(row.etag);
+    demand(saved !== undefined, 'same-state', () => `${where} has the consumer ${name} with the ETag ${row.etag}`);
+    const skippedTo = Math.min(row.instance, saved.resumedTo);
+    const start = skippedTo > saved.instance ? { ...saved, instance: skippedTo, place: 0 } : saved;
     if (batch instanceof PaxmeshError) {
       const ahead = this.#between('', start, startOf(Infinity));
       const isExpired = start.instance < Math.min(this.#model.expiredBefore, this.#model.owed[0]?.instance ?? Infinity);
@@ -235,7 +237,7 @@ export class StreamReaders {
   async #resume(row: Consumer, { log }: GroupApi): Promise<void> {
     const { checker, clients } = this.#options;
     const instance = log.firstKeptFrom(row.instance, valueFilterOf(row));
-    await clients.submit(checker.group, { op: 'resume', name: row.name, instance });
+    await clients.submit(checker.group, { op: 'resume', name: row.name, instance, startedAt: row.startedAt });
   }
 
   /** Returns the value that a reader has got, which must be unchanged. */
