@@ -6,14 +6,18 @@ import type { Command } from '../../state/format/command.js';
 import { MAIN } from '../../state/system/groups.js';
 import { PROTOCOL_VARIABLE } from '../log-store.js';
 import type { GroupComponents } from './group-components.js';
+import type { CopyTracker } from './kept-log/copy-tracker.js';
 import type { MachineTimers } from './tasks/machine-timers.js';
 
 /** What this component uses. */
-type Uses = Pick<
-  GroupComponents,
-  | ('changes' | 'clock' | 'groupsChanged' | 'id' | 'lease' | 'loop' | 'masterCounts' | 'membersChanged')
-  | ('name' | 'placement' | 'replicated' | 'reports' | 'self' | 'time' | 'trace' | 'tracker')
->;
+interface Uses
+  extends Pick<
+    GroupComponents,
+    | ('changes' | 'clock' | 'groupsChanged' | 'id' | 'lease' | 'loop' | 'masterCounts' | 'membersChanged')
+    | ('name' | 'placement' | 'replicated' | 'reports' | 'self' | 'time' | 'trace' | 'tracker')
+  > {
+  readonly copyTracker: CopyTracker;
+}
 
 export class SystemChanges {
   readonly #group: Uses;
@@ -92,8 +96,10 @@ export class SystemChanges {
     const { changes, clock, lease, membersChanged, placement, replicated, reports, trace, tracker } = this.#group;
     const { membership } = replicated.membership;
     const { gid, version, members } = membership;
+    const former = tracker.current;
     reports.membersChanging(membership);
     tracker.changed(membership);
+    this.#group.copyTracker.membersChanged(former);
     if (placement !== null) lease.membersChanged(clock.now());
     // A server that leaves waits for the next master's first entry. If its lease still lasts, master-tasks.ts hands that over.
     if (members.some(({ id, role }) => id === this.#group.self && role !== 'voter'))

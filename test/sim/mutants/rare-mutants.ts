@@ -196,6 +196,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a restarted node is not ready until a majority has reported',
   ),
   scripted(
+    'readiness uses reports from before a removal',
+    { 'removals-outdate-reports': instead('true') },
+    'test/engine/kept-values.test.ts',
+    'a node is not ready when the only member that it knew to have the values is removed',
+  ),
+  scripted(
     'main removes a server that still hosts a group',
     { 'main-waits-for-moves': instead('return [];') },
     'test/engine/copies.test.ts',

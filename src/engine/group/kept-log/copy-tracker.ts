@@ -80,6 +80,8 @@ export class CopyTracker {
   /** Members whose logs differ from this node's, so that their instances aren't the same ones. */
   readonly #diverged = new Set<NodeId>();
   #nextId: number;
+  /** The first request that was sent after the last removal of a member. */
+  #firstIdAfterRemoval = 0;
   /** Set from the first check that this node fails for lack of reports or values. */
   #readiness: Wait | null = null;
   #hasBeenReady = false;
@@ -98,6 +100,18 @@ export class CopyTracker {
   /** Asks a member right away, so that the first check of readiness already has its report. */
   connected(peer: NodeId): void {
     if (!this.#hasBeenReady && memberOf(this.#group.tracker.current, peer) !== undefined) this.#request(peer);
+  }
+
+  /**
+   * A member is only removed when the others have copied its values, but their earlier reports don't show those. If readiness still used
+   * them, a node that lacks these values would conclude that nobody has them.
+   */
+  membersChanged(former: Membership): void {
+    const { tracker } = this.#group;
+    if (former.members.every(({ id }) => memberOf(tracker.current, id) !== undefined)) return;
+    this.#firstIdAfterRemoval = this.#nextId;
+    if (this.#readiness !== null) this.#readiness.askAt = 0;
+    for (const { id } of tracker.current.members) if (this.#reports.has(id)) this.connected(id);
   }
 
   differs(peer: NodeId): void {
@@ -207,7 +221,8 @@ export class CopyTracker {
     const own = this.#own;
     // A report that ends before this node's log begins says nothing about the instances in between.
     const hasReported = (id: NodeId) => {
-      const stored = this.#reports.get(id)?.stored;
+      const report = this.#reports.get(id);
+      const stored = report !== undefined && report.id >= this.#firstIdAfterRemoval ? report.stored : undefined;
       return id === self || (stored !== undefined && (isComplete || (stored.at(-1)?.end ?? NONE) >= logCache.logStart));
     };
     const hasMajority = votersOf(current).filter(({ id }) => hasReported(id)).length >= quorumOf(current);
