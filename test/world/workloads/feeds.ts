@@ -1,8 +1,10 @@
 // A feed or watch that stays open gets every commit, even on a node that is cut off or can't use its store. A node without links sends
 // no bookmarks.
+import { FORGOTTEN_AFTER } from '../../../src/engine/limits.js';
 import { pause } from '../../cluster/node-process.js';
 import { trimLog } from '../kept-values.js';
 import { type Operator, readFeed, withOwnFaults } from '../operator.js';
+import type { Workload } from '../scene.js';
 
 const RULE = 'an open feed gets every commit';
 /** A node ends its feeds 15 seconds after it has noticed that it can't learn of commits. */
@@ -10,6 +12,8 @@ const LATE_MS_MAX = 22_000;
 /** A node has noticed by then that its links are silent. */
 const NOTICED_MS = 2000;
 const FAULT_MS_MAX = 45_000;
+/** A standby must not be removed during a fault, because all servers are expected to serve feeds again after it. */
+const GONE_MS = (FAULT_MS_MAX + 15_000) / FORGOTTEN_AFTER;
 const KEEP_BYTES = 1024 ** 3;
 const FEEDS = ['events?from=now', 'kv?prefix=k/&watch=true', 'streams/orders?from=now&watch=true'];
 
@@ -54,7 +58,7 @@ async function fault(operator: Operator, alone: Map<string, number>): Promise<vo
   operator.reconnect();
 }
 
-export const feeds = withOwnFaults(async (operator) => {
+async function run(operator: Operator): Promise<void> {
   const { scene } = operator;
   if (operator.oneIn(2)) await (await operator.add('d')).untilReady();
   const group = operator.pick(['main', 'acme', 'acme']);
@@ -128,4 +132,6 @@ export const feeds = withOwnFaults(async (operator) => {
   scene.check(open.size === operator.running.length * FEEDS.length, `only ${open.size} feeds are open in the end`);
   scene.check(blind.length === 0, `${RULE}: ${blind[0]} got a bookmark while its node had no links`);
   await events.verifyOn(operator.running);
-});
+}
+
+export const feeds: Workload = Object.assign(withOwnFaults(run), { goneMs: GONE_MS });
