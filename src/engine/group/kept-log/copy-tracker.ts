@@ -103,8 +103,8 @@ export class CopyTracker {
   }
 
   /**
-   * A member is only removed when the others have copied its values, but their earlier reports don't show those. If readiness still used
-   * them, a node that lacks these values would conclude that nobody has them.
+   * After a removal, readiness needs new reports. The remaining members may have copied values from the removed one since they last
+   * reported, so a node that lacks those values would conclude from the old reports that no member has them.
    */
   membersChanged(former: Membership): void {
     const { tracker } = this.#group;
