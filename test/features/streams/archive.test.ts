@@ -201,6 +201,20 @@ test('a reset from next passes a beginning of the log that was trimmed', async (
   assert.deepEqual(await consume(cluster, 'c'), recent);
 });
 
+test('a reset from next also passes what only another node has trimmed', async () => {
+  const cluster = await started();
+  await retain(cluster, { keepStreams: false });
+  await append(cluster, 'old');
+  await createConsumer(cluster, 'c');
+  await addGarbage(cluster, KEEP_INSTANCES + 10, 10);
+  await append(cluster, 'recent');
+  await cluster.result(cluster.node('b').compact({ deadline: Infinity }));
+  const { firstKept } = cluster.group('b').log;
+  assert.ok(cluster.group('a').log.firstKept < firstKept);
+  await resume(cluster, 'c');
+  assert.equal(consumerOf(cluster, 'c').instance, firstKept);
+});
+
 test('a batch that a move and a reset overtake is empty, instead of lacking the dropped values', async () => {
   const cluster = await started();
   await append(cluster, 'kept');

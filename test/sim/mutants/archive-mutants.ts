@@ -80,6 +80,18 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a reset from next neither discards a running batch, nor undoes a reset that overtakes it',
   ),
   scripted(
+    'a reset from next discards a running batch',
+    { 'resumes-keep-the-start': instead('...position, dropped: null, etag: context.etag };') },
+    READERS,
+    'a reset from next neither discards a running batch, nor undoes a reset that overtakes it',
+  ),
+  scripted(
+    'a reset from next stops at an instance that another node has trimmed',
+    { 'resumes-suit-every-node': instead('const instance = Math.max(0,') },
+    READERS,
+    'a reset from next also passes what only another node has trimmed',
+  ),
+  scripted(
     'a hole at the beginning of the log hides the pages from a reader with a time',
     { 'times-are-sought-before-holes': instead('found > 0'), 'times-are-sought-in-pages': instead('true') },
     READERS,

@@ -57,6 +57,12 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     'only-streams',
   ),
   mutant(
+    'a reset from next skips values that are still kept',
+    { 'resumes-skip-no-more': instead('const instance = context.instance;') },
+    'consumers-miss-nothing',
+    'only-streams',
+  ),
+  mutant(
     'a consumer counts the values that are left of an instance',
     { 'handled-counts-original-places': ['(place ?? at)', 'at'] },
     'consumers-miss-nothing',
