@@ -197,9 +197,15 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'readiness uses reports from before a removal',
-    { 'removals-outdate-reports': instead('true') },
+    { 'removals-outdate-reports': instead('false') },
     'test/engine/kept-values.test.ts',
     'a node is not ready when the only member that it knew to have the values is removed',
+  ),
+  scripted(
+    'readiness uses reports from before an eviction',
+    { 'losses-outdate-reports': never },
+    'test/engine/kept-values.test.ts',
+    'a node is not ready when the only member that it knew to have the values evicts them',
   ),
   scripted(
     'main removes a server that still hosts a group',

@@ -80,8 +80,8 @@ export class CopyTracker {
   /** Members whose logs differ from this node's, so that their instances aren't the same ones. */
   readonly #diverged = new Set<NodeId>();
   #nextId: number;
-  /** The first request that was sent after the last removal of a member. */
-  #firstIdAfterRemoval = 0;
+  /** The first request that was sent after a copy last ended. */
+  #firstIdForReadiness = 0;
   /** Set from the first check that this node fails for lack of reports or values. */
   #readiness: Wait | null = null;
   #hasBeenReady = false;
@@ -102,16 +102,17 @@ export class CopyTracker {
     if (!this.#hasBeenReady && memberOf(this.#group.tracker.current, peer) !== undefined) this.#request(peer);
   }
 
-  /**
-   * After a removal, readiness needs new reports. The remaining members may have copied values from the removed one since they last
-   * reported, so a node that lacks those values would conclude from the old reports that no member has them.
-   */
   membersChanged(former: Membership): void {
-    const { tracker } = this.#group;
-    if (former.members.every(({ id }) => memberOf(tracker.current, id) !== undefined)) return;
-    this.#firstIdAfterRemoval = this.#nextId;
-    if (this.#readiness !== null) this.#readiness.askAt = 0;
-    for (const { id } of tracker.current.members) if (this.#reports.has(id)) this.connected(id);
+    if (former.members.some(({ id }) => memberOf(this.#group.tracker.current, id) === undefined)) this.#copyEnded();
+  }
+
+  /**
+   * A member was removed, or no longer has values that it had. The others may have copied those values since they last reported. Their old
+   * reports would then make it look as if no member had them, and a node that lacks them would be ready. So readiness needs new reports.
+   */
+  #copyEnded(): void {
+    this.#firstIdForReadiness = this.#nextId;
+    for (const { id } of this.#group.tracker.current.members) if (this.#reports.has(id)) this.#request(id);
   }
 
   differs(peer: NodeId): void {
@@ -148,11 +149,13 @@ export class CopyTracker {
   reported(peer: NodeId, report: StoredReport): void {
     const { backfill, clock, firstNumber, keptLog, self, tracker } = this.#group;
     if (this.#diverged.has(peer)) return;
+    const former = this.#reports.get(peer);
     // It may be meant for an earlier process of this node.
-    if (report.id < (this.#reports.get(peer)?.id ?? firstNumber) || report.id >= this.#nextId) return;
+    if (report.id < (former?.id ?? firstNumber) || report.id >= this.#nextId) return;
     this.#reports.set(peer, { ...report, expiresAt: clock.now() + RECENT_MS });
     for (const known of [this.#reports, this.#decisions])
       for (const id of known.keys()) if (id !== self && memberOf(tracker.current, id) === undefined) known.delete(id);
+    if (former !== undefined && hasLess(report, former)) this.#copyEnded();
     if (common(keptLog.unreadable, readableIn([report])).length > 0) backfill.retry();
   }
 
@@ -222,7 +225,7 @@ export class CopyTracker {
     // A report that ends before this node's log begins says nothing about the instances in between.
     const hasReported = (id: NodeId) => {
       const report = this.#reports.get(id);
-      const stored = report !== undefined && report.id >= this.#firstIdAfterRemoval ? report.stored : undefined;
+      const stored = report !== undefined && report.id >= this.#firstIdForReadiness ? report.stored : undefined;
       return id === self || (stored !== undefined && (isComplete || (stored.at(-1)?.end ?? NONE) >= logCache.logStart));
     };
     const hasMajority = votersOf(current).filter(({ id }) => hasReported(id)).length >= quorumOf(current);
@@ -409,6 +412,12 @@ function keepsCopy({ isShort, isLeaving, isStopping }: Report): boolean {
 function hasAll({ firstValue, stored, lost }: Report, wanted: Ranges, readable: Ranges): boolean {
   const kept = clipRanges(wanted, { first: firstValue, end: NONE });
   return without(kept, stored).length === 0 && common(common(lost, kept), readable).length === 0;
+}
+
+/** Returns whether a member lacks values that it had before, and that are still kept. */
+function hasLess(report: Report, former: Report): boolean {
+  const kept = { first: Math.max(report.firstValue, former.firstValue), end: NONE };
+  return without(clipRanges(readableIn([former]), kept), readableIn([report])).length > 0;
 }
 
 function readableIn(reports: readonly Report[]): Ranges {
