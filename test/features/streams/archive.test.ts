@@ -201,6 +201,20 @@ test('a reset from next passes a beginning of the log that was trimmed', async (
   assert.deepEqual(await consume(cluster, 'c'), recent);
 });
 
+test('saving a running batch does not undo a reset from next', async () => {
+  const cluster = await started();
+  await retain(cluster, { keepStreams: false });
+  await append(cluster, 'old', 3);
+  await createConsumer(cluster, 'c');
+  const running = consumerOf(cluster, 'c');
+  const { next } = await cluster.result(nextBatch(running, 1, cluster.group('a')));
+  await addGarbage(cluster);
+  const recent = await append(cluster, 'recent');
+  await resume(cluster, 'c');
+  await send(cluster, 'consumer', { op: 'save', name: 'c', cursor: cursorOf(running, next) });
+  assert.deepEqual(await consume(cluster, 'c'), recent);
+});
+
 test('a reset from next also passes what only another node has trimmed', async () => {
   const cluster = await started();
   await retain(cluster, { keepStreams: false });

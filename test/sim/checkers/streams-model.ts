@@ -220,7 +220,8 @@ export class StreamsModel {
     if (order.op === 'save') {
       const [instance, place, , basis] = order.cursor.split(':');
       if (basis !== etag) return refused('precondition-failed');
-      next = { ...next, ...former, instance: Number(instance), place: Number(place), resumedTo: 0 };
+      next = { ...next, ...former, instance: Number(instance), place: Number(place) };
+      if (next.instance < next.resumedTo) next = { ...next, instance: next.resumedTo, place: 0 };
     } else next.instance = Math.min(order.instance, now);
     this.#etags.set(order.name, `${now}.${index}`);
     this.positions.set(`${now}.${index}`, next);

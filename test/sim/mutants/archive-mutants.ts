@@ -86,6 +86,12 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a reset from next neither discards a running batch, nor undoes a reset that overtakes it',
   ),
   scripted(
+    'a running batch undoes a reset from next',
+    { 'saves-only-move-forward': instead('true') },
+    READERS,
+    'saving a running batch does not undo a reset from next',
+  ),
+  scripted(
     'a reset from next stops at an instance that another node has trimmed',
     { 'resumes-suit-every-node': instead('const instance = Math.max(0,') },
     READERS,
