@@ -208,6 +208,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node is not ready when the only member that it knew to have the values evicts them',
   ),
   scripted(
+    'every eviction delays readiness',
+    { 'losses-outdate-reports': instead('if (gone.length > 0)') },
+    'test/engine/kept-values.test.ts',
+    'a node that has the values needs no new reports when another member evicts them',
+  ),
+  scripted(
     'main removes a server that still hosts a group',
     { 'main-waits-for-moves': instead('return [];') },
     'test/engine/copies.test.ts',

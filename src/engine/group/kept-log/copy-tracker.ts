@@ -155,7 +155,9 @@ export class CopyTracker {
     this.#reports.set(peer, { ...report, expiresAt: clock.now() + RECENT_MS });
     for (const known of [this.#reports, this.#decisions])
       for (const id of known.keys()) if (id !== self && memberOf(tracker.current, id) === undefined) known.delete(id);
-    if (former !== undefined && hasLess(report, former)) this.#copyEnded();
+    // A member can keep evicting for a long time, which must not delay a node that has these values itself.
+    const gone = former === undefined ? [] : goneSince(former, report);
+    if (gone.length > 0 && !hasAll(this.#own, gone, gone)) this.#copyEnded();
     if (common(keptLog.unreadable, readableIn([report])).length > 0) backfill.retry();
   }
 
@@ -414,10 +416,10 @@ function hasAll({ firstValue, stored, lost }: Report, wanted: Ranges, readable: 
   return without(kept, stored).length === 0 && common(common(lost, kept), readable).length === 0;
 }
 
-/** Returns whether a member lacks values that it had before, and that are still kept. */
-function hasLess(report: Report, former: Report): boolean {
-  const kept = { first: Math.max(report.firstValue, former.firstValue), end: NONE };
-  return without(clipRanges(readableIn([former]), kept), readableIn([report])).length > 0;
+/** Returns the kept instances that a member could read at its former report, but no longer can. */
+function goneSince(former: Report, report: Report): Ranges {
+  const kept = { first: Math.max(former.firstValue, report.firstValue), end: NONE };
+  return without(clipRanges(readableIn([former]), kept), readableIn([report]));
 }
 
 function readableIn(reports: readonly Report[]): Ranges {
