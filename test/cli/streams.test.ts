@@ -33,7 +33,7 @@ test('consumers are listed with their lag, and can be reset and deleted', async 
   await run(`consumers reset balances --from ${instanceId}`);
   await exceedRetention(url, { keepStreams: false });
   assert.match(await run('consumers'), /^balances .* [1-9]\d* \w+ +TRIMMED.* --from next$/m);
-  assert.match(await run('consumers reset balances --from next'), /^balances continues with its next value/);
+  assert.match(await run('consumers reset balances --from next'), /^balances skips any values that were/);
   assert.doesNotMatch(await run('consumers list balances'), /TRIMMED/);
   await run('consumers delete balances');
   assert.equal(await run('consumers list b'), 'no consumers\n');
