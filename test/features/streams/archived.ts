@@ -65,14 +65,22 @@ export function archiveOf(cluster: Cluster, node = 'a') {
   return archive;
 }
 
-export function load(cluster: Cluster, node: NodeId, name: string, from?: string): Promise<string[]> {
+/** Reads all pages, because a page also ends when it has taken too long, which a busy machine can cause anywhere. */
+export async function valuesOf(cluster: Cluster, node: NodeId, name: string, from?: string) {
   const { log, machines } = cluster.group(node);
   const stream = machines.present('stream', name) as Stream;
   const read = async () => {
-    const page = await pageOf(stream, await startOf(from, stream, log), 1000, log);
-    return page.map(({ instanceId, revision }) => `${instanceId} ${name} ${revision}`);
+    const values = await pageOf(stream, await startOf(from, stream, log), 1000, log);
+    for (let last = values.at(-1); last !== undefined && last.revision < stream.revision; last = values.at(-1))
+      values.push(...(await pageOf(stream, { revision: last.revision + 1, instance: 0 }, 1000, log)));
+    return values;
   };
   return cluster.result(read());
+}
+
+export async function load(cluster: Cluster, node: NodeId, name: string, from?: string): Promise<string[]> {
+  const values = await valuesOf(cluster, node, name, from);
+  return values.map(({ instanceId, revision }) => `${instanceId} ${name} ${revision}`);
 }
 
 /** Returns what a feed of all streams delivers through the last applied instance. A gap is its last line. */

@@ -3,10 +3,9 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LogCache } from '../../../src/engine/group/log/log-cache.js';
 import { batchOf } from '../../../src/features/consumers/batches.js';
-import { pageOf } from '../../../src/features/streams/reading.js';
-import type { Stream } from '../../../src/features/streams/streams.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
 import { Cluster } from '../../sim/cluster.js';
+import { valuesOf } from './archived.js';
 
 async function append(cluster: Cluster, stream: string, value: string): Promise<number> {
   // biome-ignore lint/suspicious/noThenProperty: a transaction has this member
@@ -23,11 +22,9 @@ function countFetched(t: TestContext): () => Promise<number> {
 test('loading a stream skips the large instances between its values', async (t) => {
   const cluster = await Cluster.start();
   for (let at = 0; at < 50; at++) await append(cluster, `s${at % 10}`, 'x'.repeat(20_000));
-  const { log, machines } = cluster.group('a');
   const fetched = countFetched(t);
-  const stream = machines.present('stream', 's0') as Stream;
-  const page = await cluster.result(pageOf(stream, { revision: 1, instance: 0 }, 1000, log));
-  assert.deepEqual([page.length, await fetched()], [5, 5]);
+  const values = await valuesOf(cluster, 'a', 's0');
+  assert.deepEqual([values.length, await fetched()], [5, 5]);
 });
 
 test("a consumer's batch only fetches one value more than it returns", async (t) => {
