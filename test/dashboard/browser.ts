@@ -29,7 +29,10 @@ export async function openTab(browser: Browser, url: string, expected = /^$/): P
   page.setDefaultTimeout(TIMEOUT_MS);
   const errors: string[] = [];
   const report = (text: string): void => {
-    if (!expected.test(text)) errors.push(text);
+    if (expected.test(text)) return;
+    errors.push(text);
+    // A test that times out never calls `close`, and this error might be the reason.
+    process.stderr.write(`the page at ${url} reported: ${text}\n`);
   };
   page.on('pageerror', (error) => report(`${error.name}: ${error.message}`));
   page.on('console', (message) => {
