@@ -189,11 +189,17 @@ test('a reset from next neither discards a running batch, nor undoes a reset tha
   assert.deepEqual(await consume(cluster, 'c'), lines);
 });
 
-test('a reset from next passes a beginning of the log that was trimmed', async () => {
+/** Returns a cluster in which the consumer `c` hasn't handled `count` values, which the retention doesn't protect. */
+async function withExpiringBacklog(count = 1) {
   const cluster = await started();
   await retain(cluster, { keepStreams: false });
-  await append(cluster, 'old');
+  await append(cluster, 'old', count);
   await createConsumer(cluster, 'c');
+  return cluster;
+}
+
+test('a reset from next passes a beginning of the log that was trimmed', async () => {
+  const cluster = await withExpiringBacklog();
   await addGarbage(cluster);
   const recent = await append(cluster, 'recent');
   await assert.rejects(consume(cluster, 'c'), TRIMMED);
@@ -202,10 +208,7 @@ test('a reset from next passes a beginning of the log that was trimmed', async (
 });
 
 test('saving a running batch does not undo a reset from next', async () => {
-  const cluster = await started();
-  await retain(cluster, { keepStreams: false });
-  await append(cluster, 'old', 3);
-  await createConsumer(cluster, 'c');
+  const cluster = await withExpiringBacklog(3);
   const running = consumerOf(cluster, 'c');
   const { next } = await cluster.result(nextBatch(running, 1, cluster.group('a')));
   await addGarbage(cluster);
@@ -216,10 +219,7 @@ test('saving a running batch does not undo a reset from next', async () => {
 });
 
 test('a reset from next also passes what only another node has trimmed', async () => {
-  const cluster = await started();
-  await retain(cluster, { keepStreams: false });
-  await append(cluster, 'old');
-  await createConsumer(cluster, 'c');
+  const cluster = await withExpiringBacklog();
   await addGarbage(cluster, KEEP_INSTANCES + 10, 10);
   await append(cluster, 'recent');
   await cluster.result(cluster.node('b').compact({ deadline: Infinity }));
