@@ -11,7 +11,7 @@ import { MemoryDisk } from '../../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { hasEntries, isReady, NEARLY_FULL } from '../../engine/kept-log.js';
 import { Cluster } from '../../sim/cluster.js';
-import { addGarbage, append, archiveOf, follow, instanceIn, load, retain, started } from './archived.js';
+import { ALL_STREAMS, addGarbage, append, archiveOf, follow, instanceIn, load, retain, started } from './archived.js';
 
 /**
  * `c` has the first 20 values in pages and the others in its log. Then the others move both, and `c` installs their checkpoint. With
@@ -195,24 +195,55 @@ test('a node that learns from a peer that the log is trimmed keeps its values un
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
 });
 
-test('a node that restarts without the move that it has trimmed for reports no gap', async () => {
-  const cluster = await started();
+/** Returns a stopped cluster in which `node` has trimmed its log for the first move, but only has a vote for that move on its disk. */
+async function stoppedAfterFirstMove() {
+  const cluster = await started({ wallMs: Date.UTC(2026) });
   await retain(cluster, { trimming: 'paused' });
-  const lines = await append(cluster, 's', 3);
+  const older = await append(cluster, 's', 3);
+  await cluster.run(1000);
+  const time = new Date(cluster.time.now).toISOString();
+  await cluster.run(1000);
+  const newer = await append(cluster, 's', 3);
   await addGarbage(cluster);
   await retain(cluster, { trimming: 'running' });
   await cluster.run(1000);
   const [node = ''] = cluster.others;
   // Any later flush records the trim, but only the next instance shows that the last vote was chosen.
-  cluster.node(node).main.writeVariable('other', { version: -1 });
-  await cluster.run(100);
+  for (const name of ['other', 'newest']) {
+    cluster.node(node).main.writeVariable(name, { version: -1 });
+    await cluster.run(100);
+  }
   for (const id of cluster.ids) cluster.kill(id);
+  return { cluster, node, time, newer, lines: [...older, ...newer] };
+}
+
+async function checkReadersWaitForMove({
+  cluster,
+  node,
+  time,
+  newer,
+  lines,
+}: Awaited<ReturnType<typeof stoppedAfterFirstMove>>): Promise<void> {
   await cluster.startNode(node);
-  assert.ok(archiveOf(cluster, node).range === null && cluster.group(node).log.firstKept > instanceIn(lines[2]));
+  const { log } = cluster.group(node);
+  assert.ok(archiveOf(cluster, node).range === null && log.firstKept > instanceIn(lines.at(-1)));
   for (const from of [0, 'earliest'] as const) await assert.rejects(follow(cluster, node, from), { status: 503 });
+  await assert.rejects(load(cluster, node, 's', 'earliest'), { status: 503 });
+  await assert.rejects(cluster.result(log.firstAt(Date.parse(time), ALL_STREAMS)), { status: 503 });
   for (const id of cluster.ids) if (id !== node) await cluster.startNode(id);
-  await cluster.until('it is ready', () => isReady(cluster, node));
-  assert.deepEqual(await follow(cluster, node, 0), lines);
+  await cluster.until('it knows the move', () => archiveOf(cluster, node).range !== null);
+  assert.deepEqual([await follow(cluster, node, 0), await follow(cluster, node)], [lines, lines]);
+  assert.deepEqual(await load(cluster, node, 's', time), newer);
+}
+
+test('a node that restarts without the move that it has trimmed for reports no gap', async () => {
+  await checkReadersWaitForMove(await stoppedAfterFirstMove());
+});
+
+test('a node that can no longer trust its vote for a move does not skip the moved values', async () => {
+  const stopped = await stoppedAfterFirstMove();
+  await stopped.cluster.damageVariable(stopped.node, 'newest');
+  await checkReadersWaitForMove(stopped);
 });
 
 test('a restored backup has the moved values, and moves them again', async () => {

@@ -50,6 +50,12 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a node that restarts without the move that it has trimmed for reports no gap',
   ),
   scripted(
+    'a node that lacks its last move starts a reader after the moved values',
+    { 'starts-wait-for-moves': never },
+    COPIES,
+    'a node that can no longer trust its vote for a move does not skip the moved values',
+  ),
+  scripted(
     'a batch that a move has overtaken is returned',
     { 'batches-check-the-present-row': ['present', 'consumer'] },
     READERS,

@@ -5,14 +5,12 @@ import type { PageRow, StreamArchive } from '../../../state/stream-archive.js';
 import { InstanceLost, PaxmeshError } from '../../errors.js';
 import { poll } from '../../sleep.js';
 import type { GroupComponents } from '../group-components.js';
-import type { GroupHealth } from '../guards/group-health.js';
 import type { KeptLog } from '../kept-log/kept-log.js';
 import type { Originals } from './originals.js';
 import type { Pieces } from './pieces.js';
 
 /** What this component uses. */
 interface Uses extends Pick<GroupComponents, 'clock' | 'replicated'> {
-  readonly health: GroupHealth;
   readonly keptLog: KeptLog;
   readonly originals: Originals;
   readonly pieces: Pieces;
@@ -47,17 +45,6 @@ export class ArchiveReader {
     return this.#archive?.range?.first ?? Infinity;
   }
 
-  /**
-   * Where readers of all values of streams begin, if that's before the log. A node can restart before it has learned again that its last
-   * vote was chosen. If that was the first move, its log is trimmed although its state has no pages yet.
-   */
-  get earliest(): InstanceId {
-    const { health, replicated } = this.#group;
-    if (this.firstMoved < Infinity || health.isCaughtUp || !replicated.settings.retention.keepStreams)
-      return this.firstMoved;
-    return this.#archive?.heldFrom ?? Infinity;
-  }
-
   has(id: InstanceId): boolean {
     const range = this.#archive?.range ?? null;
     return range !== null && range.first <= id && id < range.end;
@@ -76,6 +63,18 @@ export class ArchiveReader {
   /** Resolves when this node knows every move for which any node has trimmed its log so far. Throws like a linearizable read. */
   async learnMoves(): Promise<void> {
     await this.#group.barrier();
+  }
+
+  /**
+   * Resolves when this node knows every move for which its own log is trimmed. Only then can it tell a reader where to begin.
+   *
+   * A node can restart with a trimmed log and without the move that allowed the trim, because its disk only has a vote for that move, or
+   * has lost it. Nothing on the node shows whether that has happened or the values were really dropped, and it can even seem to have
+   * caught up. So it asks the group whenever streams need more than its log has. Throws like a linearizable read.
+   */
+  async learnMissingMoves(): Promise<void> {
+    const { keptLog, replicated } = this.#group;
+    if (replicated.firstOfStreams() < keptLog.firstKept) await this.learnMoves();
   }
 
   /**
