@@ -6,12 +6,25 @@ import { copyGroup, gather } from '../../../src/engine/offline/gather-groups.js'
 import { readableLog } from '../../../src/engine/offline/readable-log.js';
 import { planRecovery } from '../../../src/engine/offline/recover-group.js';
 import { rangeAt } from '../../../src/engine/ranges.js';
+import { statusOf } from '../../../src/features/consumers/status.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
 import { MemoryDisk } from '../../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { hasEntries, isReady, NEARLY_FULL } from '../../engine/kept-log.js';
 import { Cluster } from '../../sim/cluster.js';
-import { ALL_STREAMS, addGarbage, append, archiveOf, follow, instanceIn, load, retain, started } from './archived.js';
+import {
+  ALL_STREAMS,
+  addGarbage,
+  append,
+  archiveOf,
+  consumerOf,
+  createConsumer,
+  follow,
+  instanceIn,
+  load,
+  retain,
+  started,
+} from './archived.js';
 
 /**
  * `c` has the first 20 values in pages and the others in its log. Then the others move both, and `c` installs their checkpoint. With
@@ -204,6 +217,7 @@ async function stoppedAfterFirstMove() {
   const time = new Date(cluster.time.now).toISOString();
   await cluster.run(1000);
   const newer = await append(cluster, 's', 3);
+  await createConsumer(cluster, 'c');
   await addGarbage(cluster);
   await retain(cluster, { trimming: 'running' });
   await cluster.run(1000);
@@ -227,6 +241,7 @@ async function checkReadersWaitForMove({
   await cluster.startNode(node);
   const { log } = cluster.group(node);
   assert.ok(archiveOf(cluster, node).range === null && log.firstKept > instanceIn(lines.at(-1)));
+  assert.equal(statusOf(consumerOf(cluster, 'c', node), log.applied, log).isTrimmed, false);
   for (const from of [0, 'earliest'] as const) await assert.rejects(follow(cluster, node, from), { status: 503 });
   await assert.rejects(load(cluster, node, 's', 'earliest'), { status: 503 });
   await assert.rejects(cluster.result(log.firstAt(Date.parse(time), ALL_STREAMS)), { status: 503 });

@@ -360,6 +360,19 @@ test('the log stays short after keepStreams was off for a while', async () => {
   await assert.rejects(load(cluster, 'b', 's'), TRIMMED);
 });
 
+test('after values have expired while keepStreams was off, reading from earliest needs no quorum', async () => {
+  const cluster = await withExpiringBacklog();
+  await addGarbage(cluster);
+  await retain(cluster, { keepStreams: true, trimming: 'paused' });
+  const lines = await append(cluster, 'recent');
+  const { log, machines } = cluster.group('a');
+  await cluster.result(machines.barrier());
+  for (const id of ['b', 'c']) cluster.kill(id);
+  assert.ok(archiveOf(cluster).heldFrom < log.firstKept);
+  assert.deepEqual(await follow(cluster, 'a'), lines);
+  assert.equal(statusOf(consumerOf(cluster, 'c'), log.applied, log).isTrimmed, true);
+});
+
 test('a lost instance and a lost page stay holes, and the values behind them are moved', async () => {
   const cluster = await started();
   const lines = await append(cluster, 's', 30, 10_000);

@@ -51,7 +51,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a node that lacks its last move starts a reader after the moved values',
-    { 'starts-wait-for-moves': never },
+    { 'restarted-nodes-doubt-their-pages': instead('false') },
     COPIES,
     'a node that can no longer trust its vote for a move does not skip the moved values',
   ),

@@ -12,6 +12,7 @@ import type { Pieces } from './pieces.js';
 /** What this component uses. */
 interface Uses extends Pick<GroupComponents, 'clock' | 'replicated'> {
   readonly keptLog: KeptLog;
+  readonly machines: { readonly hasBeenCurrent: boolean };
   readonly originals: Originals;
   readonly pieces: Pieces;
   /** Resolves when this node has applied everything that was chosen before the call. */
@@ -45,6 +46,11 @@ export class ArchiveReader {
     return this.#archive?.range?.first ?? Infinity;
   }
 
+  /** Like `firstMoved`, but includes the values that a move which this node doesn't know yet could have. */
+  get earliest(): InstanceId {
+    return this.#mayLackMoves ? Math.min(this.firstMoved, this.#archive?.heldFrom ?? Infinity) : this.firstMoved;
+  }
+
   has(id: InstanceId): boolean {
     const range = this.#archive?.range ?? null;
     return range !== null && range.first <= id && id < range.end;
@@ -65,16 +71,19 @@ export class ArchiveReader {
     await this.#group.barrier();
   }
 
-  /**
-   * Resolves when this node knows every move for which its own log is trimmed. Only then can it tell a reader where to begin.
-   *
-   * A node can restart with a trimmed log and without the move that allowed the trim, because its disk only has a vote for that move, or
-   * has lost it. Nothing on the node shows whether that has happened or the values were really dropped, and it can even seem to have
-   * caught up. So it asks the group whenever streams need more than its log has. Throws like a linearizable read.
-   */
+  /** Resolves when this node knows every move for which its own log is trimmed. Can throw like a linearizable read. */
   async learnMissingMoves(): Promise<void> {
-    const { keptLog, replicated } = this.#group;
-    if (replicated.firstOfStreams() < keptLog.firstKept) await this.learnMoves();
+    if (this.#mayLackMoves) await this.learnMoves();
+  }
+
+  /**
+   * A node can restart with a trimmed log and without the move that allowed the trim, because its disk only has a vote for that move, or
+   * has lost it. That looks just like values that expired while `keepStreams` was off, and the node can even seem to have caught up. Only
+   * a linearizable read tells the two apart. One is enough, because a running node applies each move before it trims for it.
+   */
+  get #mayLackMoves(): boolean {
+    const { keptLog, machines, replicated } = this.#group;
+    return !machines.hasBeenCurrent && replicated.firstOfStreams() < keptLog.firstKept;
   }
 
   /**
