@@ -184,13 +184,14 @@ test('a node whose disk lags does not trim the originals before it has stored th
   await cluster.until('c trims', () => cluster.group('c').log.firstKept > instanceIn(lines[2]));
 });
 
-test('a node that learns from a peer that the log is trimmed keeps its values until it knows the move', async () => {
+/** `keepStreams` is the setting in the last state that `c` gets. */
+async function checkValuesStayUntilMove(keepStreams: boolean): Promise<void> {
   const cluster = await started({ leaseMs: 1000 });
   const lines = await append(cluster, 's', 3);
   await cluster.run(1500);
   cluster.kill('c');
   await cluster.run(3000);
-  await retain(cluster, { trimming: 'paused' });
+  await retain(cluster, { trimming: 'paused', keepStreams });
   await addGarbage(cluster);
   // `c` gets a checkpoint that's older than the move, and none of the log before it.
   cluster.isLost = (sent) => hasEntries(sent) || (sent.to === 'c' && sent.message.type === 'teach');
@@ -200,18 +201,24 @@ test('a node that learns from a peer that the log is trimmed keeps its values un
   cluster.node('a').main.checkpoints.offer('c', 1);
   await cluster.until('c has installed', () => cluster.events.some(({ name }) => name === 'installed'));
   cluster.isLost = ({ to, message }) => to === 'c' && (message.type !== 'log-reply' || message.entries.length > 0);
-  await retain(cluster, { trimming: 'running' });
+  await retain(cluster, { trimming: 'running', keepStreams: true });
   await cluster.run(35_000);
   await addGarbage(cluster);
   await cluster.run(65_000);
   await recoverC(cluster);
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
-});
+}
+
+test('a node that learns from a peer that the log is trimmed keeps its values until it knows the move', () =>
+  checkValuesStayUntilMove(true));
+
+test('a node that has missed the start of keepStreams keeps its values until it knows the move', () =>
+  checkValuesStayUntilMove(false));
 
 /** Returns a stopped cluster in which `node` has trimmed its log for the first move, but only has a vote for that move on its disk. */
-async function stoppedAfterFirstMove() {
+async function stoppedAfterFirstMove(keptStreamsBefore = true) {
   const cluster = await started({ wallMs: Date.UTC(2026) });
-  await retain(cluster, { trimming: 'paused' });
+  await retain(cluster, { trimming: 'paused', keepStreams: keptStreamsBefore });
   const older = await append(cluster, 's', 3);
   await cluster.run(1000);
   const time = new Date(cluster.time.now).toISOString();
@@ -219,7 +226,8 @@ async function stoppedAfterFirstMove() {
   const newer = await append(cluster, 's', 3);
   await createConsumer(cluster, 'c');
   await addGarbage(cluster);
-  await retain(cluster, { trimming: 'running' });
+  const retentionAt = cluster.group('a').log.applied + 1;
+  await retain(cluster, { trimming: 'running', keepStreams: true });
   await cluster.run(1000);
   const [node = ''] = cluster.others;
   // Any later flush records the trim, but only the next instance shows that the last vote was chosen.
@@ -228,7 +236,7 @@ async function stoppedAfterFirstMove() {
     await cluster.run(100);
   }
   for (const id of cluster.ids) cluster.kill(id);
-  return { cluster, node, time, newer, lines: [...older, ...newer] };
+  return { cluster, node, retentionAt, time, newer, lines: [...older, ...newer] };
 }
 
 async function checkReadersWaitForMove({
@@ -258,6 +266,12 @@ test('a node that restarts without the move that it has trimmed for reports no g
 test('a node that can no longer trust its vote for a move does not skip the moved values', async () => {
   const stopped = await stoppedAfterFirstMove();
   await stopped.cluster.damageVariable(stopped.node, 'newest');
+  await checkReadersWaitForMove(stopped);
+});
+
+test('a node that has lost the start of keepStreams does not skip the moved values', async () => {
+  const stopped = await stoppedAfterFirstMove(false);
+  await stopped.cluster.damageRecord(stopped.node, stopped.retentionAt);
   await checkReadersWaitForMove(stopped);
 });
 

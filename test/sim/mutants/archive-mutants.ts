@@ -39,13 +39,13 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a node gives up a part of the log without knowing the moves',
-    { 'forgetting-needs-the-moves': instead('return true;') },
+    { 'forgetting-needs-the-moves': instead('const isNeeded = false;') },
     COPIES,
     'a node that learns from a peer that the log is trimmed keeps its values until it knows the move',
   ),
   scripted(
     'a node that lacks its last move sends an earlier reader past the pages',
-    { 'trimmed-nodes-learn-moves': [/Math.max\(.*\) </, 'number >= replicated.firstOfStreams() && number <'] },
+    { 'trimmed-nodes-learn-moves': [/Math.max\(.*\) </, 'number >= this.#firstOfStreams && number <'] },
     COPIES,
     'a node that restarts without the move that it has trimmed for reports no gap',
   ),
@@ -54,6 +54,18 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     { 'restarted-nodes-doubt-their-pages': instead('false') },
     COPIES,
     'a node that can no longer trust its vote for a move does not skip the moved values',
+  ),
+  scripted(
+    'a node gives up a part of the log by its outdated retention',
+    { 'forgetting-needs-the-moves': ['{ keepStreams: true }', ''] },
+    COPIES,
+    'a node that has missed the start of keepStreams keeps its values until it knows the move',
+  ),
+  scripted(
+    'a restarted node answers readers by its outdated retention',
+    { 'restarted-nodes-doubt-their-retention': instead('undefined') },
+    COPIES,
+    'a node that has lost the start of keepStreams does not skip the moved values',
   ),
   scripted(
     'a batch that a move has overtaken is returned',

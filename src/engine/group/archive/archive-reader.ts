@@ -63,7 +63,7 @@ export class ArchiveReader {
   mayBeMoved(id: InstanceId): boolean {
     const { keptLog, replicated } = this.#group;
     const number = replicated.metadata.skipped.numberOf(id);
-    return Math.max(number, replicated.firstOfStreams()) < keptLog.firstKept && !this.has(id);
+    return Math.max(number, this.#firstOfStreams) < keptLog.firstKept && !this.has(id);
   }
 
   /** Resolves when this node knows every move for which any node has trimmed its log so far. Throws like a linearizable read. */
@@ -82,8 +82,14 @@ export class ArchiveReader {
    * a linearizable read tells the two apart. One is enough, because a running node applies each move before it trims for it.
    */
   get #mayLackMoves(): boolean {
-    const { keptLog, machines, replicated } = this.#group;
-    return !machines.hasBeenCurrent && replicated.firstOfStreams() < keptLog.firstKept;
+    const { keptLog, machines } = this.#group;
+    return !machines.hasBeenCurrent && this.#firstOfStreams < keptLog.firstKept;
+  }
+
+  /** The first instance that streams might need in the log. A node that has lost a move can also have lost the start of `keepStreams`. */
+  get #firstOfStreams(): InstanceId {
+    const { machines, replicated } = this.#group;
+    return replicated.firstOfStreams(machines.hasBeenCurrent ? undefined : { keepStreams: true });
   }
 
   /**

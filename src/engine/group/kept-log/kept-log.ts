@@ -248,10 +248,12 @@ export class KeptLog {
   /**
    * If streams need a part that another member has trimmed, then their values were moved or deleted since. This node must apply that
    * before it gives the part up. Otherwise it would delete its older records, without knowing that it lacks the pages that replace them.
+   * This node's own `keepStreams` doesn't count, because it can have been turned on in the part of the log that the node hasn't applied.
    */
   async #knowsMovesBefore(end: InstanceId): Promise<boolean> {
     const { barrier, replicated } = this.#group;
-    return end <= replicated.firstOfStreams() || (await barrier().catch(nullIfRefused)) !== null;
+    const isNeeded = replicated.firstOfStreams({ keepStreams: true }) < end;
+    return !isNeeded || (await barrier().catch(nullIfRefused)) !== null;
   }
 
   /**
