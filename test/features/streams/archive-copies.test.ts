@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
+import type { NodeId } from '../../../src/core/ids.js';
 import { copyGroup, gather } from '../../../src/engine/offline/gather-groups.js';
 import { readableLog } from '../../../src/engine/offline/readable-log.js';
 import { planRecovery } from '../../../src/engine/offline/recover-group.js';
@@ -212,8 +213,17 @@ async function checkValuesStayUntilMove(keepStreams: boolean): Promise<void> {
 test('a node that learns from a peer that the log is trimmed keeps its values until it knows the move', () =>
   checkValuesStayUntilMove(true));
 
-test('a node that has missed the start of keepStreams keeps its values until it knows the move', () =>
+test('a node that has missed that keepStreams was turned on keeps its values until it knows the move', () =>
   checkValuesStayUntilMove(false));
+
+/** Any later flush records the trim for a move, but only the next instance shows that the vote for that move was chosen. */
+async function storeTrim(cluster: Cluster, node: NodeId): Promise<void> {
+  await cluster.run(1000);
+  for (const name of ['other', 'newest']) {
+    cluster.node(node).main.writeVariable(name, { version: -1 });
+    await cluster.run(100);
+  }
+}
 
 /** Returns a stopped cluster in which `node` has trimmed its log for the first move, but only has a vote for that move on its disk. */
 async function stoppedAfterFirstMove(keptStreamsBefore = true) {
@@ -228,13 +238,8 @@ async function stoppedAfterFirstMove(keptStreamsBefore = true) {
   await addGarbage(cluster);
   const retentionAt = cluster.group('a').log.applied + 1;
   await retain(cluster, { trimming: 'running', keepStreams: true });
-  await cluster.run(1000);
   const [node = ''] = cluster.others;
-  // Any later flush records the trim, but only the next instance shows that the last vote was chosen.
-  for (const name of ['other', 'newest']) {
-    cluster.node(node).main.writeVariable(name, { version: -1 });
-    await cluster.run(100);
-  }
+  await storeTrim(cluster, node);
   for (const id of cluster.ids) cluster.kill(id);
   return { cluster, node, retentionAt, time, newer, lines: [...older, ...newer] };
 }
@@ -248,7 +253,7 @@ async function checkReadersWaitForMove({
 }: Awaited<ReturnType<typeof stoppedAfterFirstMove>>): Promise<void> {
   await cluster.startNode(node);
   const { log } = cluster.group(node);
-  assert.ok(archiveOf(cluster, node).range === null && log.firstKept > instanceIn(lines.at(-1)));
+  assert.ok(archiveOf(cluster, node).range === null && cluster.disk(node).first > instanceIn(lines.at(-1)));
   assert.equal(statusOf(consumerOf(cluster, 'c', node), log.applied, log).isTrimmed, false);
   for (const from of [0, 'earliest'] as const) await assert.rejects(follow(cluster, node, from), { status: 503 });
   await assert.rejects(load(cluster, node, 's', 'earliest'), { status: 503 });
@@ -269,10 +274,71 @@ test('a node that can no longer trust its vote for a move does not skip the move
   await checkReadersWaitForMove(stopped);
 });
 
-test('a node that has lost the start of keepStreams does not skip the moved values', async () => {
+test('a node that has forgotten that keepStreams was turned on does not skip the moved values', async () => {
   const stopped = await stoppedAfterFirstMove(false);
   await stopped.cluster.damageRecord(stopped.node, stopped.retentionAt);
   await checkReadersWaitForMove(stopped);
+});
+
+test('nodes that have all forgotten a move do not report the moved values as lost', async () => {
+  const cluster = await started();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster);
+  await retain(cluster, { trimming: 'running' });
+  for (const id of cluster.ids) await storeTrim(cluster, id);
+  const [{ instance } = assert.fail()] = archiveOf(cluster).pagesFrom(0);
+  for (const id of cluster.ids) cluster.kill(id);
+  await cluster.damageRecord('a', instance);
+  cluster.isLost = ({ message }) => ['prepare', 'accept', 'teach'].includes(message.type);
+  for (const id of cluster.ids) await cluster.startNode(id);
+  await cluster.run(1000);
+  assert.ok(cluster.ids.every((id) => archiveOf(cluster, id).range === null));
+  await assert.rejects(load(cluster, 'b', 's'), { status: 503 });
+  cluster.isLost = () => false;
+  await cluster.until('b knows the move', () => archiveOf(cluster, 'b').range !== null);
+  assert.deepEqual(await load(cluster, 'b', 's'), lines);
+  assert.ok(!cluster.events.some(({ name }) => name === 'values-lost'));
+});
+
+test('a node keeps its values when it installs the checkpoint of a peer that has forgotten their move', async () => {
+  const cluster = await started();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster, 3);
+  cluster.isLost = ({ from, to }) => from === 'c' || to === 'c';
+  await addGarbage(cluster);
+  await retain(cluster, { trimming: 'running' });
+  await storeTrim(cluster, 'b');
+  for (const id of ['a', 'b']) cluster.kill(id);
+  cluster.isLost = ({ message }) => !['checkpoint-offer', 'block-request', 'block'].includes(message.type);
+  await cluster.startNode('b');
+  await cluster.run(100);
+  await cluster.result(cluster.group('b').checkpoints.take());
+  cluster.node('b').main.checkpoints.offer('c', 1);
+  await cluster.until('c has installed', () => cluster.events.some(({ name }) => name === 'installed'));
+  await cluster.run(5000);
+  assert.equal(archiveOf(cluster, 'c').range, null);
+  await recoverC(cluster);
+  assert.deepEqual(await load(cluster, 'c', 's'), lines);
+});
+
+test('a restarted node needs no majority to know that values have expired', async () => {
+  const cluster = await started();
+  await retain(cluster, { trimming: 'paused', keepStreams: false });
+  await append(cluster, 'old');
+  await addGarbage(cluster);
+  await retain(cluster, { trimming: 'running' });
+  await cluster.run(1000);
+  await retain(cluster, { trimming: 'paused', keepStreams: true });
+  const lines = await append(cluster, 'recent');
+  await addGarbage(cluster, 1);
+  for (const id of cluster.ids) cluster.kill(id);
+  await cluster.startNode('c');
+  assert.deepEqual(await follow(cluster, 'c'), lines);
+  await assert.rejects(load(cluster, 'c', 'old'), { code: 'instance-trimmed' });
 });
 
 test('a restored backup has the moved values, and moves them again', async () => {

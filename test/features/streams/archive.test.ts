@@ -365,8 +365,7 @@ test('after values have expired while keepStreams was off, reading from earliest
   await addGarbage(cluster);
   await retain(cluster, { keepStreams: true, trimming: 'paused' });
   const lines = await append(cluster, 'recent');
-  const { log, machines } = cluster.group('a');
-  await cluster.result(machines.barrier());
+  const { log } = cluster.group('a');
   for (const id of ['b', 'c']) cluster.kill(id);
   assert.ok(archiveOf(cluster).heldFrom < log.firstKept);
   assert.deepEqual(await follow(cluster, 'a'), lines);

@@ -84,14 +84,9 @@ export async function load(cluster: Cluster, node: NodeId, name: string, from?: 
 }
 
 /** Returns what a feed of all streams delivers through the last applied instance. A gap is its last line. */
-export async function follow(
-  cluster: Cluster,
-  node: NodeId,
-  from: InstanceId | 'earliest' = 'earliest',
-): Promise<string[]> {
+export function follow(cluster: Cluster, node: NodeId, from: InstanceId | 'earliest' = 'earliest'): Promise<string[]> {
   const { log } = cluster.group(node);
-  const first = from === 'earliest' ? await cluster.result(log.earliestFor(ALL_STREAMS)) : from;
-  const subscription = log.subscribe({ from: first, ...ALL_STREAMS });
+  const subscription = log.subscribe({ from, ...ALL_STREAMS });
   const read = async () => {
     const lines: string[] = [];
     for (let last = -1; last < log.applied; ) {

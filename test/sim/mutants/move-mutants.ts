@@ -33,8 +33,8 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     'only-streams',
   ),
   mutant(
-    'a node that is trimmed beyond its pages reports a gap',
-    { 'trimmed-nodes-learn-moves': instead('return false;') },
+    'a restarted node trusts a trim without knowing its move',
+    { 'stored-trims-wait-for-the-state': instead('false') },
     'streams-are-kept',
     'only-streams',
   ),

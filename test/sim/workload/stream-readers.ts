@@ -135,8 +135,7 @@ export class StreamReaders {
     const { log } = api;
     const streamPrefix = this.#pick(PREFIXES);
     const from = random.below(2) === 0 ? 'earliest' : random.below(log.applied + 2);
-    const filter = { streamPrefix, ...(random.below(2) === 0 && { machines: [STREAM] }) };
-    const feed = log.subscribe({ ...filter, from: from === 'earliest' ? await log.earliestFor(filter) : from });
+    const feed = log.subscribe({ from, streamPrefix, ...(random.below(2) === 0 && { machines: [STREAM] }) });
     const between = (first: Position, end: Position) => this.#between(streamPrefix, first, end);
     if (from === 'earliest')
       this.#mayMiss(between(startOf(0), startOf(feed.from)), false, log.applied, `${where} begins at ${feed.from}`);
@@ -224,7 +223,7 @@ export class StreamReaders {
   /** Puts a consumer at its earliest value, as its route does. */
   async #begin(op: 'create' | 'reset', name: string, streamPrefix: string, { log }: GroupApi): Promise<void> {
     const { checker, clients } = this.#options;
-    const position = { instance: await log.earliestFor({ streamPrefix }), handled: 0, wallMs: 0 };
+    const position = { instance: log.firstKeptFor({ streamPrefix }), handled: 0, wallMs: 0 };
     const backlog = { ...position, streamPrefix, machines: null, last: log.applied, startedAt: Infinity };
     const found = await batchOf(backlog, 0, log).catch(gone);
     const instance = found instanceof PaxmeshError ? log.applied : found.next.instance;

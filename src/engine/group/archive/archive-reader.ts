@@ -5,14 +5,11 @@ import type { PageRow, StreamArchive } from '../../../state/stream-archive.js';
 import { InstanceLost, PaxmeshError } from '../../errors.js';
 import { poll } from '../../sleep.js';
 import type { GroupComponents } from '../group-components.js';
-import type { KeptLog } from '../kept-log/kept-log.js';
 import type { Originals } from './originals.js';
 import type { Pieces } from './pieces.js';
 
 /** What this component uses. */
 interface Uses extends Pick<GroupComponents, 'clock' | 'replicated'> {
-  readonly keptLog: KeptLog;
-  readonly machines: { readonly hasBeenCurrent: boolean };
   readonly originals: Originals;
   readonly pieces: Pieces;
   /** Resolves when this node has applied everything that was chosen before the call. */
@@ -46,50 +43,9 @@ export class ArchiveReader {
     return this.#archive?.range?.first ?? Infinity;
   }
 
-  /** Like `firstMoved`, but includes the values that a move which this node doesn't know yet could have. */
-  get earliest(): InstanceId {
-    return this.#mayLackMoves ? Math.min(this.firstMoved, this.#archive?.heldFrom ?? Infinity) : this.firstMoved;
-  }
-
   has(id: InstanceId): boolean {
     const range = this.#archive?.range ?? null;
     return range !== null && range.first <= id && id < range.end;
-  }
-
-  /**
-   * Whether this instance is trimmed, and so is a part that streams need by this node's state. It might not know the last moves then. A gap
-   * from an earlier instance would be wrong, too, because it would send its reader past the moved values.
-   */
-  mayBeMoved(id: InstanceId): boolean {
-    const { keptLog, replicated } = this.#group;
-    const number = replicated.metadata.skipped.numberOf(id);
-    return Math.max(number, this.#firstOfStreams) < keptLog.firstKept && !this.has(id);
-  }
-
-  /** Resolves when this node knows every move for which any node has trimmed its log so far. Throws like a linearizable read. */
-  async learnMoves(): Promise<void> {
-    await this.#group.barrier();
-  }
-
-  /** Resolves when this node knows every move for which its own log is trimmed. Can throw like a linearizable read. */
-  async learnMissingMoves(): Promise<void> {
-    if (this.#mayLackMoves) await this.learnMoves();
-  }
-
-  /**
-   * A node can restart with a trimmed log and without the move that allowed the trim, because its disk only has a vote for that move, or
-   * has lost it. That looks just like values that expired while `keepStreams` was off, and the node can even seem to have caught up. Only
-   * a linearizable read tells the two apart. One is enough, because a running node applies each move before it trims for it.
-   */
-  get #mayLackMoves(): boolean {
-    const { keptLog, machines } = this.#group;
-    return !machines.hasBeenCurrent && this.#firstOfStreams < keptLog.firstKept;
-  }
-
-  /** The first instance that streams might need in the log. A node that has lost a move can also have lost the start of `keepStreams`. */
-  get #firstOfStreams(): InstanceId {
-    const { machines, replicated } = this.#group;
-    return replicated.firstOfStreams(machines.hasBeenCurrent ? undefined : { keepStreams: true });
   }
 
   /**
@@ -175,14 +131,14 @@ export class ArchiveReader {
     stream?: string,
     from = id,
   ): Promise<Result | null> {
-    const { originals, pieces, replicated } = this.#group;
+    const { barrier, originals, pieces, replicated } = this.#group;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (!this.has(id)) return null;
       const row = this.#pageAfter(id);
       const mayBeRestored = originals.mayFillHoles;
       const found = row === undefined ? [] : await pieces.ofPage(row, from, stream);
       if (found === null) {
-        if (this.#pageAfter(id) === row) await this.learnMoves();
+        if (this.#pageAfter(id) === row) await barrier();
         continue;
       }
       const result = select(found, row?.end ?? this.#archive?.range?.end ?? id);

@@ -81,9 +81,12 @@ export class Backfill {
 
   /** Begins to copy what this node lacks. Called after each applied entry. */
   consider(): void {
-    const { version } = this.#group.tracker.current;
-    // The member that the copy waits for may have been removed.
-    if (version !== this.#membersVersion) this.#endPause?.();
+    const { loop, tracker } = this.#group;
+    // While the group loads, its state isn't far enough to tell what's missing.
+    if (loop.replica === null) return;
+    const { version } = tracker.current;
+    // The member that the copy waits for may have been removed, or the missing part may have expired.
+    if (version !== this.#membersVersion || this.#isDone) this.#endPause?.();
     this.#membersVersion = version;
     if (this.#isCopying || this.#isDone) return;
     this.#isCopying = true;

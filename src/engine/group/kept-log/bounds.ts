@@ -31,6 +31,9 @@
 // 4. trimBefore <= evictBefore <= firstNeeded. Even a full node keeps the log after the checkpoint that it would restart from.
 // 5. trimBefore <= firstOriginal. Records whose values of streams were moved have expired, but until the node has the pages, they may be the
 //    last copy (archive/originals.ts). So they can only be evicted, like kept values, and only if they leave no space for the pages.
+//
+// `forgottenBefore` is a part of the state and of its checkpoints, so it must never pass values that the same state expects in the log,
+// unless they have expired. KeptLog.loaded explains how a restart could break that.
 import type { InstanceId } from '../../../core/ids.js';
 import { invariant } from '../../../core/invariant.js';
 import type { Retention } from '../../../state/system/settings.js';

@@ -43,8 +43,16 @@ interface Uses extends Pick<GroupComponents, 'clock' | 'logCache' | 'loop' | 're
 /** This variable stores the instance below which the log has expired. Like the copy in a checkpoint, it can be out of date. */
 export const FORGOTTEN_VARIABLE = 'forgotten';
 
-export function forgottenIn(variables: ReadonlyMap<string, string>): InstanceId {
-  return JSON.parse(variables.get(FORGOTTEN_VARIABLE) ?? '{}').before ?? 0;
+interface Forgotten {
+  /** The log below this instance has expired. */
+  readonly before: InstanceId;
+  /** The last chosen instance when the node decided that. In an earlier state, streams might still need that part of the log. */
+  readonly asOf: InstanceId;
+}
+
+export function forgottenIn(variables: ReadonlyMap<string, string>): Forgotten {
+  const { before = 0, asOf = -1 } = JSON.parse(variables.get(FORGOTTEN_VARIABLE) ?? '{}');
+  return { before, asOf };
 }
 
 type ReadBounds = Pick<LogBounds, 'firstKept' | 'firstRetained' | 'firstValue'>;
@@ -68,6 +76,8 @@ export class KeptLog {
   readonly #index: LogIndex;
   /** The instances that all members lacked when they were last asked. */
   #lost: readonly InstanceRange[] = [];
+  /** What this node had forgotten before it restarted, until its state has reached that point again. See `loaded`. */
+  #deferred: Forgotten | null = null;
   #answers = 0;
   #cached: { end: LogMark; logStart: InstanceId; forgottenBefore: InstanceId; bounds: ReadBounds } | null = null;
 
@@ -158,17 +168,59 @@ export class KeptLog {
     return { first: skipped.idOf(first), end: skipped.idOf(end) };
   }
 
-  /** Called at start, before the log is applied. */
+  /**
+   * Called at start, before the log is applied.
+   *
+   * A node trims the values of streams after it has applied their move. But it can restart with the trim and without the move, because
+   * its disk only has a vote for the move, or a damaged record of it:
+   *
+   *                     firstOfStreams           before                     applied   asOf
+   *                           |                     |                          |       |
+   *       --------------------+---v----v------v-----[======= the store ========+==== move?
+   *
+   * If that state said that the log below `before` had expired, the values (v) would seem to be gone for good. A reader from `earliest`
+   * would skip them without noticing, and a peer that installs a checkpoint of this state would delete its own copies.
+   *
+   * So the part that streams need is only forgotten again when the state has reached `asOf`. Until then it's a part of the kept log that
+   * this node lacks, like after an install. A read asks the other members for it, and learns the move that way (`#knowsMovesBefore`).
+   */
   loaded(variables: ReadonlyMap<string, string>): void {
     const { logCache, replicated } = this.#group;
-    replicated.metadata.forgetBelow(Math.min(forgottenIn(variables), logCache.logStart));
+    const { before, asOf } = forgottenIn(variables);
+    this.#deferred = { before: Math.min(before, logCache.logStart), asOf };
+    replicated.metadata.forgetBelow(Math.min(this.#deferred.before, this.#firstOfStreams));
+    this.applied();
+  }
+
+  /** Called after each applied entry. */
+  applied(): void {
+    const { replicated } = this.#group;
+    if (this.#deferred === null || replicated.applied < this.#deferred.asOf) return;
+    replicated.metadata.forgetBelow(this.#deferred.before);
+    this.#deferred = null;
+  }
+
+  /** Called when a peer's checkpoint has replaced the state, which includes what that peer has forgotten. */
+  stateReplaced(): void {
+    this.#deferred = null;
+  }
+
+  /** The first instance that streams might need. `keepStreams` can have been turned on in a part of the log that isn't applied here yet. */
+  get #firstOfStreams(): InstanceId {
+    return this.#group.replicated.firstOfStreams({ keepStreams: true });
+  }
+
+  /** This node has given up the log below this instance, so it must not count as lost, even if the state doesn't show that yet. */
+  get #givenUpBefore(): InstanceId {
+    return Math.max(this.#index.forgottenBefore, this.#deferred?.before ?? 0);
   }
 
   /** Must only be called if the log below `before` has expired, or contains no value that must be kept. */
   forgetBelow(before: InstanceId): void {
-    const { loop, replicated } = this.#group;
+    const { logCache, loop, replicated } = this.#group;
     replicated.metadata.forgetBelow(before);
-    loop.writeVariable(FORGOTTEN_VARIABLE, { version: -1, before: this.#index.forgottenBefore }, false);
+    const forgotten: Forgotten = { before: this.#index.forgottenBefore, asOf: logCache.lastChosen };
+    loop.writeVariable(FORGOTTEN_VARIABLE, { version: -1, ...forgotten }, false);
   }
 
   /**
@@ -215,7 +267,7 @@ export class KeptLog {
     const { membersSince } = logFetcher;
     const lacking = new Map<NodeId, InstanceRange>();
     const votes: Entry[] = [];
-    let forgottenBefore = 0;
+    let forgottenBefore = this.#givenUpBefore;
     let isAnyDown = false;
     for (const peer of logFetcher.members) {
       const reply = await logFetcher.ask(peer, from, Math.min(limit, logCache.lastChosen + 1 - from));
@@ -248,12 +300,9 @@ export class KeptLog {
   /**
    * If streams need a part that another member has trimmed, then their values were moved or deleted since. This node must apply that
    * before it gives the part up. Otherwise it would delete its older records, without knowing that it lacks the pages that replace them.
-   * This node's own `keepStreams` doesn't count, because it can have been turned on in the part of the log that the node hasn't applied.
    */
   async #knowsMovesBefore(end: InstanceId): Promise<boolean> {
-    const { barrier, replicated } = this.#group;
-    const isNeeded = replicated.firstOfStreams({ keepStreams: true }) < end;
-    return !isNeeded || (await barrier().catch(nullIfRefused)) !== null;
+    return end <= this.#firstOfStreams || (await this.#group.barrier().catch(nullIfRefused)) !== null;
   }
 
   /**
@@ -291,8 +340,7 @@ export class KeptLog {
     this.#answers--;
     // A peer with an outdated membership must not get a confirmation, or it would report a loss without asking the new members.
     const lacks = logFetcher.areUnchangedSince(membersSince) ? holding.lacks : null;
-    const { forgottenBefore } = this.#index;
-    loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore, movedChecksum });
+    loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore: this.#givenUpBefore, movedChecksum });
   }
 
   /** Returns the checksum of an instance from the page that has its values of streams, or null if this store has no such page. */
