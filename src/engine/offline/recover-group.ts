@@ -12,6 +12,7 @@ import { SnapshotDamaged } from '../../state/format/sections.js';
 import { readFirstRows } from '../../state/snapshot/group-snapshot.js';
 import { MAIN, nameOf } from '../../state/system/groups.js';
 import { differenceIn } from '../group/guards/difference.js';
+import { FORGOTTEN_VARIABLE, forgottenIn } from '../group/kept-log/kept-log.js';
 import {
   CHECKPOINT_VARIABLE,
   type Checkpoint,
@@ -74,6 +75,8 @@ export interface GroupRecovery {
   readonly closes: InstanceId | null;
   /** The ballot of that vote. */
   readonly closedBallot: Ballot;
+  /** The store had given up the log below this instance, or 0 if it did that because of an instance that is now lost. */
+  readonly forgottenBefore: InstanceId;
   /** Reasons why acknowledged values may be missing in this store, or the state may be wrong. */
   readonly warnings: readonly string[];
   readonly writes: readonly StoreWrite[];
@@ -117,10 +120,14 @@ export async function planRecovery(
   const founder = { id: self, url, role: 'voter', store: storeId } as const;
   const ballot = { round: highestRound(stored) + 1, node: self };
   const cluster = newClusterAfter(end, { gid: options.newGid, founder, atMs: options.atMs }, ballot);
+  // The lost instance might have moved values of streams. They must then be copied from another store, or count as lost.
+  const forgotten = forgottenIn(variables);
+  const isTrimJustified = forgotten.asOf < end.next;
   const writes = [
     ...beginning(stored, found.end.next),
     ...closing,
     ...resetNewerVariables(stored, end.next),
+    ...(isTrimJustified ? [] : [variable(FORGOTTEN_VARIABLE, { version: -1, before: 0 })]),
     // The store may have been replaying the log up to an earlier recovery.
     ...(variables.has(ANNOUNCED_VARIABLE) ? [variable(ANNOUNCED_VARIABLE, { version: -1, ...NO_RECOVERY })] : []),
     ...cluster.writes,
@@ -148,6 +155,7 @@ export async function planRecovery(
     lastChosen,
     closes: vote === null ? null : vote.instance,
     closedBallot: vote?.ballot ?? NO_BALLOT,
+    forgottenBefore: isTrimJustified ? forgotten.before : 0,
     warnings,
     writes,
   };

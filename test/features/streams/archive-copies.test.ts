@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import type { NodeId } from '../../../src/core/ids.js';
-import { copyGroup, gather } from '../../../src/engine/offline/gather-groups.js';
+import { copyGroup, gather, planGathering } from '../../../src/engine/offline/gather-groups.js';
 import { readableLog } from '../../../src/engine/offline/readable-log.js';
 import { planRecovery } from '../../../src/engine/offline/recover-group.js';
 import { rangeAt } from '../../../src/engine/ranges.js';
@@ -56,20 +56,20 @@ async function moveAndInstall(cluster: Cluster, lines: readonly string[]): Promi
   await cluster.run(1500);
 }
 
-async function planOnC(cluster: Cluster) {
+async function planOn(cluster: Cluster, self: NodeId) {
   for (const id of cluster.ids) cluster.kill(id);
-  const store = cluster.storeOf('c');
+  const store = cluster.storeOf(self);
   const { identity } = await store.open();
-  const options = { self: 'c', storeId: identity, url: null, newGid: 'recovered', atMs: 0 };
+  const options = { self, storeId: identity, url: null, newGid: 'recovered', atMs: 0 };
   return { store, identity, recovery: (await planRecovery(store, 'main', options)) ?? assert.fail() };
 }
 
-async function recoverC(cluster: Cluster): Promise<void> {
-  const { store, recovery } = await planOnC(cluster);
+async function recover(cluster: Cluster, node: NodeId): Promise<void> {
+  const { store, recovery } = await planOn(cluster, node);
   await store.commit([{ group: 'main', writes: recovery.writes }]);
   await store.close();
-  await cluster.startNode('c');
-  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  await cluster.startNode(node);
+  await cluster.until('it is ready', () => isReady(cluster, node));
 }
 
 async function isStoredOnC(cluster: Cluster, instance: number): Promise<boolean> {
@@ -83,7 +83,7 @@ async function isStoredOnC(cluster: Cluster, instance: number): Promise<boolean>
 
 test('a recovery from a node that has installed a checkpoint, but lacks the new pages, loses no old value', async () => {
   const { cluster, lines } = await installedWithoutPages();
-  await recoverC(cluster);
+  await recover(cluster, 'c');
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
   await addGarbage(cluster, 300, 10_000, 'c');
   assert.ok(cluster.logBytes('c') < 3_000_000);
@@ -92,7 +92,7 @@ test('a recovery from a node that has installed a checkpoint, but lacks the new 
 
 test('such a recovery also keeps the last value that the node had applied, which its store only has as a vote', async () => {
   const { cluster, lines } = await installedWithoutPages(0);
-  await recoverC(cluster);
+  await recover(cluster, 'c');
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
 });
 
@@ -112,13 +112,13 @@ test('such a recovery does not restore a page from a vote that was not chosen', 
   assert.equal(instanceIn(lines[0]), instance);
   await cluster.run(3000);
   await moveAndInstall(cluster, lines);
-  await recoverC(cluster);
+  await recover(cluster, 'c');
   await assert.rejects(load(cluster, 'c', 's', '3'), { code: 'instance-lost' });
 });
 
 test('a recovery into another store takes along what replaces the missing pages', async () => {
   const { cluster, lines } = await installedWithoutPages();
-  const { store, identity, recovery } = await planOnC(cluster);
+  const { store, identity, recovery } = await planOn(cluster, 'c');
   const to = new SegmentStore(new MemoryDisk());
   await to.open();
   await copyGroup(await gather({ store, identity }, recovery), to);
@@ -206,7 +206,7 @@ async function checkValuesStayUntilMove(keepStreams: boolean): Promise<void> {
   await cluster.run(35_000);
   await addGarbage(cluster);
   await cluster.run(65_000);
-  await recoverC(cluster);
+  await recover(cluster, 'c');
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
 }
 
@@ -287,10 +287,8 @@ test('nodes that have all forgotten a move do not report the moved values as los
   const lines = await append(cluster, 's', 3);
   await addGarbage(cluster);
   await retain(cluster, { trimming: 'running' });
-  for (const id of cluster.ids) await storeTrim(cluster, id);
-  const [{ instance } = assert.fail()] = archiveOf(cluster).pagesFrom(0);
+  await cluster.run(1000);
   for (const id of cluster.ids) cluster.kill(id);
-  await cluster.damageRecord('a', instance);
   cluster.isLost = ({ message }) => ['prepare', 'accept', 'teach'].includes(message.type);
   for (const id of cluster.ids) await cluster.startNode(id);
   await cluster.run(1000);
@@ -321,8 +319,50 @@ test('a node keeps its values when it installs the checkpoint of a peer that has
   await cluster.until('c has installed', () => cluster.events.some(({ name }) => name === 'installed'));
   await cluster.run(5000);
   assert.equal(archiveOf(cluster, 'c').range, null);
-  await recoverC(cluster);
+  await recover(cluster, 'c');
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
+});
+
+/** Returns a stopped cluster in which `b` has trimmed for a move and lost its record, and `c` lags and still has the values. */
+async function stoppedWithLostMove() {
+  const cluster = await started();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster);
+  cluster.isLost = ({ from, to }) => from === 'c' || to === 'c';
+  await addGarbage(cluster, 3);
+  await retain(cluster, { trimming: 'running' });
+  await storeTrim(cluster, 'b');
+  const [{ instance } = assert.fail()] = archiveOf(cluster).pagesFrom(0);
+  for (const id of cluster.ids) cluster.kill(id);
+  await cluster.damageRecord('b', instance);
+  return { cluster, lines };
+}
+
+test('a recovery from a store that has lost a move takes the values from another store', async () => {
+  const { cluster, lines } = await stoppedWithLostMove();
+  cluster.empty('a');
+  const open = async (id: NodeId) => {
+    const store = cluster.storeOf(id);
+    return { store, identity: (await store.open()).identity };
+  };
+  const [target, ...sources] = [await open('a'), await open('b'), await open('c')];
+  const options = { self: 'a', storeId: target.identity, url: null, newGid: 'recovered', atMs: 0 };
+  const [gathered = assert.fail()] = await planGathering(sources, () => options, assert.ifError);
+  assert.equal(gathered.recovery.source, 'b');
+  await copyGroup(gathered, target.store);
+  await target.store.commit([{ group: 'main', writes: gathered.recovery.writes }]);
+  for (const { store } of [target, ...sources]) await store.close();
+  await cluster.startNode('a');
+  await cluster.until('a is ready', () => isReady(cluster, 'a'));
+  assert.deepEqual(await follow(cluster, 'a'), lines);
+});
+
+test('after a recovery from only that store, readers are told that the values are lost', async () => {
+  const { cluster } = await stoppedWithLostMove();
+  await recover(cluster, 'b');
+  await assert.rejects(load(cluster, 'b', 's', 'earliest'), { code: 'instance-lost' });
 });
 
 test('a restarted node needs no majority to know that values have expired', async () => {

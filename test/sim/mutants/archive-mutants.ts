@@ -51,21 +51,27 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a checkpoint has a trim without the move that allowed it',
-    { 'stored-trims-wait-for-the-state': instead('false') },
+    { 'stored-trims-wait-for-the-state': instead('true') },
     COPIES,
     'a node keeps its values when it installs the checkpoint of a peer that has forgotten their move',
   ),
   scripted(
     'a restarted node looks for values that it had given up',
-    { 'stored-trims-are-resumed': instead('') },
+    { 'stored-trims-wait-for-the-state': instead('false') },
     COPIES,
     'a restarted node needs no majority to know that values have expired',
   ),
   scripted(
     'a restarted node reports values as lost that it had given up',
-    { 'stored-trims-are-not-losses': instead('this.#index.forgottenBefore') },
+    { 'losses-need-the-moves': instead('Math.min(end, forgottenBefore)') },
     COPIES,
     'nodes that have all forgotten a move do not report the moved values as lost',
+  ),
+  scripted(
+    'a recovery keeps a trim although the move for it is lost',
+    { 'recovered-trims-need-their-move': instead('true') },
+    COPIES,
+    'a recovery from a store that has lost a move takes the values from another store',
   ),
   scripted(
     'a batch that a move has overtaken is returned',

@@ -34,7 +34,7 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a restarted node trusts a trim without knowing its move',
-    { 'stored-trims-wait-for-the-state': instead('false') },
+    { 'stored-trims-wait-for-the-state': instead('true') },
     'streams-are-kept',
     'only-streams',
   ),

@@ -185,19 +185,20 @@ export class KeptLog {
    * this node lacks, like after an install. A read asks the other members for it, and learns the move that way (`#knowsMovesBefore`).
    */
   loaded(variables: ReadonlyMap<string, string>): void {
-    const { logCache, replicated } = this.#group;
+    const { logCache } = this.#group;
     const { before, asOf } = forgottenIn(variables);
     this.#deferred = { before: Math.min(before, logCache.logStart), asOf };
-    replicated.metadata.forgetBelow(Math.min(this.#deferred.before, this.#firstOfStreams));
     this.applied();
   }
 
   /** Called after each applied entry. */
   applied(): void {
+    if (this.#deferred === null) return;
     const { replicated } = this.#group;
-    if (this.#deferred === null || replicated.applied < this.#deferred.asOf) return;
-    replicated.metadata.forgetBelow(this.#deferred.before);
-    this.#deferred = null;
+    const { before, asOf } = this.#deferred;
+    const isDue = replicated.applied >= asOf;
+    replicated.metadata.forgetBelow(isDue ? before : Math.min(before, this.#firstOfStreams));
+    if (isDue) this.#deferred = null;
   }
 
   /** Called when a peer's checkpoint has replaced the state, which includes what that peer has forgotten. */
@@ -208,11 +209,6 @@ export class KeptLog {
   /** The first instance that streams might need. `keepStreams` can have been turned on in a part of the log that isn't applied here yet. */
   get #firstOfStreams(): InstanceId {
     return this.#group.replicated.firstOfStreams({ keepStreams: true });
-  }
-
-  /** This node has given up the log below this instance, so it must not count as lost, even if the state doesn't show that yet. */
-  get #givenUpBefore(): InstanceId {
-    return Math.max(this.#index.forgottenBefore, this.#deferred?.before ?? 0);
   }
 
   /** Must only be called if the log below `before` has expired, or contains no value that must be kept. */
@@ -267,7 +263,7 @@ export class KeptLog {
     const { membersSince } = logFetcher;
     const lacking = new Map<NodeId, InstanceRange>();
     const votes: Entry[] = [];
-    let forgottenBefore = this.#givenUpBefore;
+    let forgottenBefore = 0;
     let isAnyDown = false;
     for (const peer of logFetcher.members) {
       const reply = await logFetcher.ask(peer, from, Math.min(limit, logCache.lastChosen + 1 - from));
@@ -287,19 +283,22 @@ export class KeptLog {
     const haveAllAnswered = own.lacks !== null && logFetcher.members.every((id) => lacking.has(id));
     const areMembersCurrent = logFetcher.wouldKnowOfChange && logFetcher.areUnchangedSince(membersSince);
     const isLost = haveAllAnswered && areMembersCurrent && chosen !== null;
+    const goneEnd = Math.min(isLost ? end : Math.min(end, forgottenBefore), logCache.logStart);
+    const isKnown = goneEnd <= Math.max(first, this.firstKept) || (await this.#knowsMovesBefore(goneEnd));
     // Instances count as trimmed instead of lost if they have expired on another member. So do those before the first value, because a
     // member that leaves only waits for its values to be copied. All older ones go with them, even if this node still has some: it only
     // keeps those because the retention was raised after they had expired.
     const trimmedEnd = Math.min(end, Math.max(forgottenBefore, isLost ? this.bounds.firstValue : 0), logCache.logStart);
     const isTrimmed = Math.max(first, this.firstKept) < trimmedEnd;
-    const isKnown = !isTrimmed || (await this.#knowsMovesBefore(trimmedEnd));
     if (isTrimmed && isKnown) this.forgetBelow(trimmedEnd);
     return { first: Math.max(first, this.firstKept), end, isLost: isLost && isKnown, isAnyDown };
   }
 
   /**
-   * If streams need a part that another member has trimmed, then their values were moved or deleted since. This node must apply that
-   * before it gives the part up. Otherwise it would delete its older records, without knowing that it lacks the pages that replace them.
+   * Returns whether this node's state is recent enough to decide about a part of the log that other members no longer have. If streams
+   * need that part, their values have probably been moved or deleted since, and this node must apply that first. Otherwise it would
+   * delete its older records without knowing that it lacks the pages that replace them. Or it would report the values as lost, because
+   * after a crash, no member might remember why it has trimmed them.
    */
   async #knowsMovesBefore(end: InstanceId): Promise<boolean> {
     return end <= this.#firstOfStreams || (await this.#group.barrier().catch(nullIfRefused)) !== null;
@@ -340,7 +339,8 @@ export class KeptLog {
     this.#answers--;
     // A peer with an outdated membership must not get a confirmation, or it would report a loss without asking the new members.
     const lacks = logFetcher.areUnchangedSince(membersSince) ? holding.lacks : null;
-    loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore: this.#givenUpBefore, movedChecksum });
+    const { forgottenBefore } = this.#index;
+    loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore, movedChecksum });
   }
 
   /** Returns the checksum of an instance from the page that has its values of streams, or null if this store has no such page. */
