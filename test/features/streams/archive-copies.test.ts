@@ -11,7 +11,7 @@ import { statusOf } from '../../../src/features/consumers/status.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
 import { MemoryDisk } from '../../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
-import { hasEntries, isReady, NEARLY_FULL } from '../../engine/kept-log.js';
+import { damage, hasEntries, isReady, NEARLY_FULL } from '../../engine/kept-log.js';
 import { Cluster } from '../../sim/cluster.js';
 import {
   ALL_STREAMS,
@@ -298,6 +298,53 @@ test('nodes that have all forgotten a move do not report the moved values as los
   await cluster.until('b knows the move', () => archiveOf(cluster, 'b').range !== null);
   assert.deepEqual(await load(cluster, 'b', 's'), lines);
   assert.ok(!cluster.events.some(({ name }) => name === 'values-lost'));
+});
+
+test('a node that lags does not report its damaged record as lost if the others have moved the value', async () => {
+  const cluster = await started();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster);
+  cluster.kill('c');
+  await cluster.damageRecord('c', instanceIn(lines[1]));
+  await retain(cluster, { trimming: 'running' });
+  await addGarbage(cluster, 2);
+  cluster.isLost = ({ to, message }) => to === 'c' && message.type === 'teach';
+  await cluster.startNode('c');
+  await cluster.run(100);
+  await assert.rejects(load(cluster, 'c', 's'), { status: 503 });
+  cluster.isLost = () => false;
+  await cluster.until('c knows the move', () => archiveOf(cluster, 'c').range !== null);
+  assert.deepEqual(await load(cluster, 'c', 's'), lines);
+});
+
+test('a node that has not trimmed yet reads the value of a damaged record from its page', async () => {
+  const cluster = await started();
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster);
+  await damage(cluster, ['c'], instanceIn(lines[1]));
+  // This backup isn't read, so it keeps `c` from trimming.
+  await cluster.result(cluster.node('c').backup());
+  await retain(cluster, { trimming: 'running' });
+  await addGarbage(cluster, 2);
+  assert.ok(cluster.group('c').log.firstKept < instanceIn(lines[1]));
+  assert.deepEqual([await load(cluster, 'c', 's'), await follow(cluster, 'c')], [lines, lines]);
+});
+
+test('a node copies the values before a hole even without a majority', async () => {
+  const cluster = await started({ nodes: ['a', 'b'] });
+  await addGarbage(cluster, 130, 10);
+  const lines = await append(cluster, 'old', 20);
+  const [lost] = await append(cluster, 's', 2);
+  for (const id of cluster.ids) await cluster.result(cluster.group(id).checkpoints.take());
+  await addGarbage(cluster, 2, 10);
+  await damage(cluster, cluster.ids, instanceIn(lost));
+  await cluster.wipe('b');
+  await cluster.run(120_000);
+  await recover(cluster, 'b');
+  assert.deepEqual(await load(cluster, 'b', 'old'), lines);
 });
 
 test('a node keeps its values when it installs the checkpoint of a peer that has forgotten their move', async () => {

@@ -63,9 +63,27 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a restarted node reports values as lost that it had given up',
-    { 'losses-need-the-moves': instead('Math.min(end, forgottenBefore)') },
+    { 'losses-need-the-moves': instead('') },
     COPIES,
     'nodes that have all forgotten a move do not report the moved values as lost',
+  ),
+  scripted(
+    'a node that lags reports its damaged record as lost although the value was moved',
+    { 'losses-need-the-moves': instead('isNowhere && from < logCache.logStart ? end :') },
+    COPIES,
+    'a node that lags does not report its damaged record as lost if the others have moved the value',
+  ),
+  scripted(
+    'a copy needs a majority to get past a hole',
+    { 'silence-makes-no-hole': ['found.canSkip', 'found.isLost'] },
+    COPIES,
+    'a node copies the values before a hole even without a majority',
+  ),
+  scripted(
+    'a hole in the log hides the values in a page',
+    { 'pages-replace-holes': instead('this.#isTrimmed(id)') },
+    COPIES,
+    'a node that has not trimmed yet reads the value of a damaged record from its page',
   ),
   scripted(
     'a recovery keeps a trim although the move for it is lost',

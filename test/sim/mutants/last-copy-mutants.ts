@@ -4,7 +4,7 @@ import { always, instead, type Mutant, mutant, never, scripted, skip } from './m
 export const LAST_COPY_MUTANTS: readonly Mutant[] = [
   mutant(
     'a copy skips instances that no member has answered for',
-    { 'silence-makes-no-hole': ['found.isLost', 'true'] },
+    { 'silence-makes-no-hole': ['found.canSkip', 'true'] },
     'holes-are-exact',
     'interrupted-copies',
   ),
@@ -40,7 +40,7 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'silence makes a hole',
-    { 'silence-makes-no-hole': ['found.isLost', 'found.isLost || found.first > this.#group.keptLog.firstKept'] },
+    { 'silence-makes-no-hole': ['found.canSkip', 'found.canSkip || found.first > this.#group.keptLog.firstKept'] },
     'test/engine/last-copy.test.ts',
     'a copy that is interrupted stays unfinished, and the node says so',
   ),

@@ -204,9 +204,9 @@ export class Backfill {
   /** Returns the instances right before `end` that every member lacks, if there are any. */
   async #holeBefore(end: InstanceId): Promise<readonly InstanceRange[]> {
     const found = await this.#group.keptLog.find(end - 1, 1, 1);
-    this.#isBlocked = 'isLost' in found && !found.isLost;
+    this.#isBlocked = 'isLost' in found && !found.canSkip;
     if (!('isLost' in found) || found.first >= end) return [];
-    return found.isLost ? [{ first: found.first, end }] : [];
+    return found.canSkip ? [{ first: found.first, end }] : [];
   }
 
   /** Stores what any member has of this unreadable range. Returns whether there was anything. */

@@ -59,7 +59,9 @@ type ReadBounds = Pick<LogBounds, 'firstKept' | 'firstRetained' | 'firstValue'>;
 
 /** Instances that neither this node nor any member that answered can read. */
 interface Missing extends InstanceRange {
-  /** Whether all members have answered, and they are known to be the current ones. */
+  /** Whether all members have answered, and they are known to be the current ones. A copy of the log can then skip these instances. */
+  readonly canSkip: boolean;
+  /** Whether this node also knows that their values weren't moved. Only then may a reader be told that they're lost. */
   readonly isLost: boolean;
   readonly isAnyDown: boolean;
 }
@@ -282,16 +284,18 @@ export class KeptLog {
     const [first, end] = [Math.max(...all.map(({ first }) => first)), Math.min(...all.map(({ end }) => end))];
     const haveAllAnswered = own.lacks !== null && logFetcher.members.every((id) => lacking.has(id));
     const areMembersCurrent = logFetcher.wouldKnowOfChange && logFetcher.areUnchangedSince(membersSince);
-    const isLost = haveAllAnswered && areMembersCurrent && chosen !== null;
-    const goneEnd = Math.min(isLost ? end : Math.min(end, forgottenBefore), logCache.logStart);
+    const isNowhere = haveAllAnswered && areMembersCurrent && chosen !== null;
+    const goneEnd = isNowhere ? end : Math.min(end, forgottenBefore, logCache.logStart);
     const isKnown = goneEnd <= Math.max(first, this.firstKept) || (await this.#knowsMovesBefore(goneEnd));
     // Instances count as trimmed instead of lost if they have expired on another member. So do those before the first value, because a
     // member that leaves only waits for its values to be copied. All older ones go with them, even if this node still has some: it only
     // keeps those because the retention was raised after they had expired.
-    const trimmedEnd = Math.min(end, Math.max(forgottenBefore, isLost ? this.bounds.firstValue : 0), logCache.logStart);
+    const expiredBefore = Math.max(forgottenBefore, isNowhere ? this.bounds.firstValue : 0);
+    const trimmedEnd = Math.min(end, expiredBefore, logCache.logStart);
     const isTrimmed = Math.max(first, this.firstKept) < trimmedEnd;
     if (isTrimmed && isKnown) this.forgetBelow(trimmedEnd);
-    return { first: Math.max(first, this.firstKept), end, isLost: isLost && isKnown, isAnyDown };
+    const canSkip = isNowhere && (isKnown || !isTrimmed);
+    return { first: Math.max(first, this.firstKept), end, canSkip, isLost: canSkip && isKnown, isAnyDown };
   }
 
   /**
@@ -317,7 +321,7 @@ export class KeptLog {
     if (open === after) return votes.filter((vote) => vote.checksum === checksum).slice(0, 1);
     if (after > logCache.lastChosen) return null;
     const next = await this.find(after, 1, 1);
-    if ('isLost' in next) return next.isLost ? [] : null;
+    if ('isLost' in next) return next.canSkip ? [] : null;
     return votes.filter((vote) => isChain([vote, ...next])).slice(0, 1);
   }
 
