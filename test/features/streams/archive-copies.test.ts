@@ -23,7 +23,9 @@ import {
   follow,
   instanceIn,
   load,
+  remove,
   retain,
+  send,
   started,
 } from './archived.js';
 
@@ -319,18 +321,48 @@ test('a node that lags does not report its damaged record as lost if the others 
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
 });
 
-test('a node that has not trimmed yet reads the value of a damaged record from its page', async () => {
-  const cluster = await started();
-  await retain(cluster, { trimming: 'paused' });
-  const lines = await append(cluster, 's', 3);
+/** Damages these values' records on `c`, and keeps it from trimming while the others move the values and trim them. */
+async function moveWhileDamagedOnC(cluster: Cluster, damaged: readonly string[]): Promise<void> {
   await addGarbage(cluster);
-  await damage(cluster, ['c'], instanceIn(lines[1]));
-  // This backup isn't read, so it keeps `c` from trimming.
+  cluster.kill('c');
+  for (const line of damaged) await cluster.damageRecord('c', instanceIn(line));
+  await cluster.startNode('c');
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  // This backup is never read, so it holds the log.
   await cluster.result(cluster.node('c').backup());
   await retain(cluster, { trimming: 'running' });
   await addGarbage(cluster, 2);
-  assert.ok(cluster.group('c').log.firstKept < instanceIn(lines[1]));
-  assert.deepEqual([await load(cluster, 'c', 's'), await follow(cluster, 'c')], [lines, lines]);
+  assert.ok(cluster.group('c').log.firstKept <= instanceIn(damaged[0]));
+}
+
+test('a node that has not trimmed yet reads the value of a damaged record from its page', async () => {
+  const cluster = await started();
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 4);
+  await send(cluster, 'stream', { op: 'truncate', stream: 's', before: 3 });
+  await moveWhileDamagedOnC(cluster, lines.slice(1, 3));
+  assert.deepEqual(await load(cluster, 'c', 's'), lines.slice(2));
+  assert.deepEqual(await follow(cluster, 'c', instanceIn(lines[2])), lines.slice(2));
+});
+
+test('a deleted value whose record is damaged counts as trimmed once the values around it are moved', async () => {
+  const cluster = await started();
+  await retain(cluster, { trimming: 'paused' });
+  await append(cluster, 'older');
+  const lines = await append(cluster, 's', 3);
+  await send(cluster, 'stream', { op: 'truncate', stream: 's', before: 3 });
+  await moveWhileDamagedOnC(cluster, lines.slice(1, 2));
+  await assert.rejects(load(cluster, 'c', 's', '2'), { code: 'instance-trimmed' });
+});
+
+test('a hole that reaches into the pages ends where they begin', async () => {
+  const cluster = await started();
+  await retain(cluster, { trimming: 'paused' });
+  const deleted = await append(cluster, 'deleted');
+  const lines = await append(cluster, 's', 3);
+  await remove(cluster, 'deleted');
+  await moveWhileDamagedOnC(cluster, [...deleted, ...lines]);
+  assert.deepEqual(await follow(cluster, 'c'), [`hole up to ${instanceIn(lines[0])}`]);
 });
 
 test('a node copies the values before a hole even without a majority', async () => {
