@@ -282,6 +282,24 @@ test('a node that has forgotten that keepStreams was turned on does not skip the
   await checkReadersWaitForMove(stopped);
 });
 
+test('a node that has forgotten a move does not copy the values that it has trimmed for it', async () => {
+  const cluster = await started();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await retain(cluster, { trimming: 'paused' });
+  const lines = await append(cluster, 's', 3);
+  await addGarbage(cluster);
+  cluster.kill('c');
+  await retain(cluster, { trimming: 'running' });
+  await storeTrim(cluster, 'b');
+  for (const id of ['a', 'b']) cluster.kill(id);
+  cluster.isLost = ({ message }) => ['prepare', 'accept', 'teach'].includes(message.type);
+  for (const id of ['b', 'c']) await cluster.startNode(id);
+  await cluster.run(5000);
+  assert.equal(archiveOf(cluster, 'b').range, null);
+  assert.ok(cluster.disk('b').first > instanceIn(lines.at(-1)));
+  assert.deepEqual(await load(cluster, 'b', 's'), lines);
+});
+
 test('nodes that have all forgotten a move do not report the moved values as lost', async () => {
   const cluster = await started();
   await cluster.result(cluster.group('a').master.transfer('a'));

@@ -86,6 +86,12 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a node that has not trimmed yet reads the value of a damaged record from its page',
   ),
   scripted(
+    'a restarted node copies what it had trimmed',
+    { 'stored-trims-are-not-undone': instead('this.firstKept') },
+    COPIES,
+    'a node that has forgotten a move does not copy the values that it has trimmed for it',
+  ),
+  scripted(
     'a recovery keeps a trim although the move for it is lost',
     { 'recovered-trims-need-their-move': instead('true') },
     COPIES,

@@ -191,8 +191,8 @@ export class Backfill {
     const { cuts } = storedLog;
     // Unless all of the copy fits, it would fill the disk until the trimmer evicts it, and then begin again.
     if (!capacity.hasSpare(keptLog.missingBytes) || end > logCache.lastChosen + 1) return false;
-    const page = [...(await source.before(keptLog.firstKept, logStart))];
-    const holes = page.length === 0 && keptLog.firstKept < logStart ? await this.#holeBefore(logStart) : [];
+    const page = [...(await source.before(keptLog.firstToCopy, logStart))];
+    const holes = page.length === 0 && keptLog.firstToCopy < logStart ? await this.#holeBefore(logStart) : [];
     // A node that lost its checkpoint has learned older entries again. The store ignored them, because they came before its log.
     if (end > logStart) page.push(...(await logCache.read(logStart, end - logStart, Number.POSITIVE_INFINITY)));
     const first = holes[0]?.first ?? page[0]?.instance;

@@ -112,6 +112,11 @@ export class KeptLog {
     return this.bounds.firstKept;
   }
 
+  /** The first instance that this node should copy. That excludes what it had given up before it restarted (see `loaded`). */
+  get firstToCopy(): InstanceId {
+    return Math.max(this.firstKept, this.#deferred?.before ?? 0);
+  }
+
   /** Whether the log in this node's store goes back as far as it should. It can still have holes. */
   get isComplete(): boolean {
     const { lastChosen, storeStart } = this.#group.logCache;
@@ -185,6 +190,7 @@ export class KeptLog {
    *
    * So the part that streams need is only forgotten again when the state has reached `asOf`. Until then it's a part of the kept log that
    * this node lacks, like after an install. A read asks the other members for it, and learns the move that way (`#knowsMovesBefore`).
+   * But the node doesn't copy it, because that would put erased values back on its disk.
    */
   loaded(variables: ReadonlyMap<string, string>): void {
     const { logCache } = this.#group;
