@@ -12,7 +12,7 @@ import { jsonDraft } from '../../../src/state/state-machine.js';
 import { MemoryDisk } from '../../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { damage, hasEntries, isReady, NEARLY_FULL } from '../../engine/kept-log.js';
-import { Cluster } from '../../sim/cluster.js';
+import { Cluster, type ClusterOptions } from '../../sim/cluster.js';
 import {
   ALL_STREAMS,
   addGarbage,
@@ -56,6 +56,14 @@ async function moveAndInstall(cluster: Cluster, lines: readonly string[]): Promi
   await cluster.startNode('c');
   await cluster.until('c has installed', () => cluster.events.some(({ name }) => name === 'installed'));
   await cluster.run(1500);
+}
+
+/** Returns a cluster with three values in a stream. `a` is the master, and moves nothing until trimming is resumed. */
+async function pausedWithValues(options?: ClusterOptions) {
+  const cluster = await started(options);
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await retain(cluster, { trimming: 'paused' });
+  return { cluster, lines: await append(cluster, 's', 3) };
 }
 
 async function planOn(cluster: Cluster, self: NodeId) {
@@ -169,10 +177,7 @@ test('a node without space for the pages only gives up the originals if the othe
 });
 
 test('a node whose disk lags does not trim the originals before it has stored the page', async () => {
-  const cluster = await started({ leaseMs: 1000 });
-  await cluster.result(cluster.group('a').master.transfer('a', {}));
-  await retain(cluster, { trimming: 'paused' });
-  const lines = await append(cluster, 's', 3);
+  const { cluster, lines } = await pausedWithValues({ leaseMs: 1000 });
   await addGarbage(cluster);
   let resume = () => {};
   cluster.onSent = ({ message }) => {
@@ -283,10 +288,7 @@ test('a node that has forgotten that keepStreams was turned on does not skip the
 });
 
 test('a node that has forgotten a move does not copy the values that it has trimmed for it', async () => {
-  const cluster = await started();
-  await cluster.result(cluster.group('a').master.transfer('a'));
-  await retain(cluster, { trimming: 'paused' });
-  const lines = await append(cluster, 's', 3);
+  const { cluster, lines } = await pausedWithValues();
   await addGarbage(cluster);
   cluster.kill('c');
   await retain(cluster, { trimming: 'running' });
@@ -301,10 +303,7 @@ test('a node that has forgotten a move does not copy the values that it has trim
 });
 
 test('nodes that have all forgotten a move do not report the moved values as lost', async () => {
-  const cluster = await started();
-  await cluster.result(cluster.group('a').master.transfer('a'));
-  await retain(cluster, { trimming: 'paused' });
-  const lines = await append(cluster, 's', 3);
+  const { cluster, lines } = await pausedWithValues();
   await addGarbage(cluster);
   await retain(cluster, { trimming: 'running' });
   await cluster.run(1000);
@@ -321,10 +320,7 @@ test('nodes that have all forgotten a move do not report the moved values as los
 });
 
 test('a node that lags does not report its damaged record as lost if the others have moved the value', async () => {
-  const cluster = await started();
-  await cluster.result(cluster.group('a').master.transfer('a'));
-  await retain(cluster, { trimming: 'paused' });
-  const lines = await append(cluster, 's', 3);
+  const { cluster, lines } = await pausedWithValues();
   await addGarbage(cluster);
   cluster.kill('c');
   await cluster.damageRecord('c', instanceIn(lines[1]));
@@ -383,6 +379,18 @@ test('a hole that reaches into the pages ends where they begin', async () => {
   assert.deepEqual(await follow(cluster, 'c'), [`hole up to ${instanceIn(lines[0])}`]);
 });
 
+test('a hole in a stream is only reported while a majority can rule out a move', async () => {
+  const { cluster, lines } = await pausedWithValues();
+  for (const id of cluster.ids) await cluster.result(cluster.group(id).checkpoints.take());
+  await addGarbage(cluster, 2, 10);
+  await damage(cluster, cluster.ids, instanceIn(lines[1]));
+  cluster.isLost = ({ message }) => !['log-request', 'log-reply'].includes(message.type);
+  await assert.rejects(load(cluster, 'b', 's'), { status: 503, code: 'catching-up' });
+  cluster.isLost = () => false;
+  await cluster.until('b is ready', () => isReady(cluster, 'b'));
+  await assert.rejects(load(cluster, 'b', 's'), { code: 'instance-lost' });
+});
+
 test('a node copies the values before a hole even without a majority', async () => {
   const cluster = await started({ nodes: ['a', 'b'] });
   await addGarbage(cluster, 130, 10);
@@ -398,10 +406,7 @@ test('a node copies the values before a hole even without a majority', async () 
 });
 
 test('a node keeps its values when it installs the checkpoint of a peer that has forgotten their move', async () => {
-  const cluster = await started();
-  await cluster.result(cluster.group('a').master.transfer('a'));
-  await retain(cluster, { trimming: 'paused' });
-  const lines = await append(cluster, 's', 3);
+  const { cluster, lines } = await pausedWithValues();
   await addGarbage(cluster, 3);
   cluster.isLost = ({ from, to }) => from === 'c' || to === 'c';
   await addGarbage(cluster);
@@ -420,12 +425,9 @@ test('a node keeps its values when it installs the checkpoint of a peer that has
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
 });
 
-/** Returns a stopped cluster in which `b` has trimmed for a move and lost its record, and `c` lags and still has the values. */
-async function stoppedWithLostMove() {
-  const cluster = await started();
-  await cluster.result(cluster.group('a').master.transfer('a'));
-  await retain(cluster, { trimming: 'paused' });
-  const lines = await append(cluster, 's', 3);
+/** Returns a stopped cluster in which `b` has trimmed for the instance `move`, and `c` lags and still has the values. */
+async function stoppedAfterMoveWithoutC() {
+  const { cluster, lines } = await pausedWithValues();
   await addGarbage(cluster);
   cluster.isLost = ({ from, to }) => from === 'c' || to === 'c';
   await addGarbage(cluster, 3);
@@ -433,33 +435,49 @@ async function stoppedWithLostMove() {
   await storeTrim(cluster, 'b');
   const [{ instance } = assert.fail()] = archiveOf(cluster).pagesFrom(0);
   for (const id of cluster.ids) cluster.kill(id);
-  await cluster.damageRecord('b', instance);
-  return { cluster, lines };
+  return { cluster, lines, move: instance };
 }
 
-test('a recovery from a store that has lost a move takes the values from another store', async () => {
-  const { cluster, lines } = await stoppedWithLostMove();
+/** Replaces the store of `a` with a recovery from these stores, of which that of `b` must be the best. */
+async function recoverIntoA(cluster: Cluster, from: readonly NodeId[]): Promise<void> {
   cluster.empty('a');
   const open = async (id: NodeId) => {
     const store = cluster.storeOf(id);
     return { store, identity: (await store.open()).identity };
   };
-  const [target, ...sources] = [await open('a'), await open('b'), await open('c')];
+  const target = await open('a');
+  const sources = await Promise.all(from.map(open));
   const options = { self: 'a', storeId: target.identity, url: null, newGid: 'recovered', atMs: 0 };
   const [gathered = assert.fail()] = await planGathering(sources, () => options, assert.ifError);
   assert.equal(gathered.recovery.source, 'b');
   await copyGroup(gathered, target.store);
   await target.store.commit([{ group: 'main', writes: gathered.recovery.writes }]);
   for (const { store } of [target, ...sources]) await store.close();
+}
+
+test('a recovery from a store that has lost a move takes the values from another store', async () => {
+  const { cluster, lines, move } = await stoppedAfterMoveWithoutC();
+  await cluster.damageRecord('b', move);
+  await recoverIntoA(cluster, ['b', 'c']);
   await cluster.startNode('a');
   await cluster.until('a is ready', () => isReady(cluster, 'a'));
   assert.deepEqual(await follow(cluster, 'a'), lines);
 });
 
 test('after a recovery from only that store, readers are told that the values are lost', async () => {
-  const { cluster } = await stoppedWithLostMove();
+  const { cluster, move } = await stoppedAfterMoveWithoutC();
+  await cluster.damageRecord('b', move);
   await recover(cluster, 'b');
   await assert.rejects(load(cluster, 'b', 's', 'earliest'), { code: 'instance-lost' });
+});
+
+test('a node whose recovered store has lost a move does not skip the moved values', async () => {
+  const { cluster, move } = await stoppedAfterMoveWithoutC();
+  await recoverIntoA(cluster, ['b']);
+  await cluster.damageRecord('a', move);
+  await cluster.startNode('a');
+  assert.equal(archiveOf(cluster).range, null);
+  await assert.rejects(load(cluster, 'a', 's', 'earliest'), { status: 503 });
 });
 
 test('a restarted node needs no majority to know that values have expired', async () => {

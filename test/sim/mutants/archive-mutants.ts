@@ -86,6 +86,24 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a node that has not trimmed yet reads the value of a damaged record from its page',
   ),
   scripted(
+    'a hole in the log covers the pages that begin inside it',
+    { 'holes-end-at-the-pages': instead('true') },
+    COPIES,
+    'a hole that reaches into the pages ends where they begin',
+  ),
+  scripted(
+    'a page is expected to have deleted values',
+    { 'pages-lack-deleted-values': instead('false') },
+    COPIES,
+    'a deleted value whose record is damaged counts as trimmed once the values around it are moved',
+  ),
+  scripted(
+    'the trim in a copied store counts before the move for it',
+    { 'copied-trims-wait-for-the-state': instead('asOf: -1') },
+    COPIES,
+    'a node whose recovered store has lost a move does not skip the moved values',
+  ),
+  scripted(
     'a restarted node copies what it had trimmed',
     { 'stored-trims-are-not-undone': instead('this.firstKept') },
     COPIES,

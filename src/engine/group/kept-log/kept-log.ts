@@ -291,6 +291,7 @@ export class KeptLog {
     const haveAllAnswered = own.lacks !== null && logFetcher.members.every((id) => lacking.has(id));
     const areMembersCurrent = logFetcher.wouldKnowOfChange && logFetcher.areUnchangedSince(membersSince);
     const isNowhere = haveAllAnswered && areMembersCurrent && chosen !== null;
+    // Before the instances up to `goneEnd` count as trimmed or lost, this node must know whether their values were moved.
     const goneEnd = isNowhere ? end : Math.min(end, forgottenBefore, logCache.logStart);
     const isKnown = goneEnd <= Math.max(first, this.firstKept) || (await this.#knowsMovesBefore(goneEnd));
     // Instances count as trimmed instead of lost if they have expired on another member. So do those before the first value, because a
@@ -300,6 +301,8 @@ export class KeptLog {
     const trimmedEnd = Math.min(end, expiredBefore, logCache.logStart);
     const isTrimmed = Math.max(first, this.firstKept) < trimmedEnd;
     if (isTrimmed && isKnown) this.forgetBelow(trimmedEnd);
+    // A copy may pass a hole without a majority, because that deletes nothing, and the hole is filled if the entries turn up. It may not
+    // pass what another member has trimmed, or it would record a hole where it should learn a move.
     const canSkip = isNowhere && (isKnown || !isTrimmed);
     return { first: Math.max(first, this.firstKept), end, canSkip, isLost: canSkip && isKnown, isAnyDown };
   }
