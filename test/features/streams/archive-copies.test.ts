@@ -302,6 +302,28 @@ test('a node that has forgotten a move does not copy the values that it has trim
   assert.deepEqual(await load(cluster, 'b', 's'), lines);
 });
 
+test('a crash right after a compaction does not bring deleted values back from a member that was down', async () => {
+  const cluster = await started({ leaseMs: 60_000 });
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  const lines = await append(cluster, 's', 2);
+  await append(cluster, 'secret');
+  await remove(cluster, 'secret');
+  await addGarbage(cluster, 80, 10);
+  cluster.kill('c');
+  for (const id of ['a', 'b']) await cluster.result(cluster.node(id).compact({ deadline: Infinity }));
+  for (const id of ['a', 'b']) cluster.kill(id);
+  cluster.isLost = ({ message }) => ['prepare', 'accept', 'teach'].includes(message.type);
+  for (const id of cluster.ids) await cluster.startNode(id);
+  await cluster.run(3000);
+  cluster.isLost = () => false;
+  await cluster.run(5000);
+  assert.deepEqual(
+    cluster.ids.filter((id) => cluster.hasOnDisk(id, 'secret-value')),
+    ['c'],
+  );
+  assert.deepEqual(await load(cluster, 'b', 's'), lines);
+});
+
 test('nodes that have all forgotten a move do not report the moved values as lost', async () => {
   const { cluster, lines } = await pausedWithValues();
   await addGarbage(cluster);
@@ -357,6 +379,20 @@ test('a node that has not trimmed yet reads the value of a damaged record from i
   await moveWhileDamagedOnC(cluster, lines.slice(1, 3));
   assert.deepEqual(await load(cluster, 'c', 's'), lines.slice(2));
   assert.deepEqual(await follow(cluster, 'c', instanceIn(lines[2])), lines.slice(2));
+});
+
+test('a time inside a hole is looked up in the pages that have its values', async () => {
+  const cluster = await started({ wallMs: Date.UTC(2026) });
+  await retain(cluster, { trimming: 'paused' });
+  // In a shorter log, the marks give the exact instance of each time.
+  await addGarbage(cluster, 4200, 1);
+  const older = await append(cluster, 's', 6);
+  await cluster.run(50);
+  const time = new Date(cluster.time.now).toISOString();
+  await cluster.run(50);
+  const newer = await append(cluster, 's', 3);
+  await moveWhileDamagedOnC(cluster, [...older.slice(1), ...newer.slice(0, 2)]);
+  assert.deepEqual(await load(cluster, 'c', 's', time), newer);
 });
 
 test('a deleted value whose record is damaged counts as trimmed once the values around it are moved', async () => {

@@ -104,6 +104,18 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a node whose recovered store has lost a move does not skip the moved values',
   ),
   scripted(
+    'a read from a time begins at a hole although pages have its values',
+    { 'times-in-holes-come-from-pages': instead('false') },
+    COPIES,
+    'a time inside a hole is looked up in the pages that have its values',
+  ),
+  scripted(
+    'a compaction ends before its trim is recorded',
+    { 'erasure-survives-a-crash': instead(';') },
+    COPIES,
+    'a crash right after a compaction does not bring deleted values back from a member that was down',
+  ),
+  scripted(
     'a restarted node copies what it had trimmed',
     { 'stored-trims-are-not-undone': instead('this.firstKept') },
     COPIES,

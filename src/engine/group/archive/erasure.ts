@@ -59,7 +59,9 @@ export class Erasure {
       if (held < limit && (cut >= held || hasOthers)) await mover.moveBefore(skipped.idOf(limit));
       await this.#trim(keptLog.bounds.firstRetained, cut);
     }
-    return cut < this.#firstStored ? null : this.#remaining(cut);
+    if (cut >= this.#firstStored) return this.#remaining(cut);
+    if (cut >= 0) await keptLog.forgetDurably();
+    return null;
   }
 
   get #firstStored(): InstanceId {

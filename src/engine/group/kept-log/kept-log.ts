@@ -221,10 +221,23 @@ export class KeptLog {
 
   /** Must only be called if the log below `before` has expired, or contains no value that must be kept. */
   forgetBelow(before: InstanceId): void {
-    const { logCache, loop, replicated } = this.#group;
+    const { loop, replicated } = this.#group;
     replicated.metadata.forgetBelow(before);
-    const forgotten: Forgotten = { before: this.#index.forgottenBefore, asOf: logCache.lastChosen };
-    loop.writeVariable(FORGOTTEN_VARIABLE, { version: -1, ...forgotten }, false);
+    loop.writeVariable(FORGOTTEN_VARIABLE, this.#forgotten, false);
+  }
+
+  /**
+   * Resolves when this node's disk says that the log before `firstKept` has expired. A trim leaves that to a later flush, so after a
+   * crash, the node might copy the trimmed entries back from a member that still has them. Rejects if the store fails first.
+   */
+  forgetDurably(): Promise<void> {
+    this.forgetBelow(this.firstKept);
+    const json = JSON.stringify(this.#forgotten);
+    return this.#group.loop.writeDurably({ type: 'variable', name: FORGOTTEN_VARIABLE, json });
+  }
+
+  get #forgotten(): Forgotten & { readonly version: -1 } {
+    return { version: -1, before: this.#index.forgottenBefore, asOf: this.#group.logCache.lastChosen };
   }
 
   /**
