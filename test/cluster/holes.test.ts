@@ -100,7 +100,8 @@ test('backups and feeds say why they fail while a member that is down might have
 });
 
 test('a recovery keeps the values of a node whose newest record is damaged', async () => {
-  const cluster = keep(await Cluster.start({ nodes: 1 }));
+  // A renewal of the lease would become the newest record.
+  const cluster = keep(await Cluster.start({ nodes: 1, env: { PAXMESH_LEASE_MS: '600000' } }));
   const node = cluster.node('a');
   const client = keep(new Paxmesh({ urls: cluster.urls }));
   for (const value of ['one', 'fragile-0', 'three', 'four']) await client.stream('account').append(value);
