@@ -9,9 +9,12 @@ import { TestPool } from '../../cluster/pool.js';
 import { call, OPS, type Site } from './site.js';
 import { testRules } from './suite.js';
 
+/** After one lease, a master of both groups hands one of them over, which would count as the effect of whichever request is running. */
+const LEASE_MS = 600_000;
 const SETTINGS = {
   PAXMESH_TOKENS: `ops:admin:${OPS}`,
   PAXMESH_TIMEOUT_MS: '60000',
+  PAXMESH_LEASE_MS: String(LEASE_MS),
   PAXMESH_MACHINES: join(import.meta.dirname, 'auction.js'),
 };
 let pool: TestPool;
@@ -34,6 +37,7 @@ const site: Site = {
   refusals: { updateMembers: 'forbidden', readmitMember: 'no-change' },
   // These are real processes, so this only tells the deadline of the request from the one in the settings.
   slackMs: 30_000,
+  leaseMs: LEASE_MS,
   loseStore: async () => 'c',
   async freeze() {
     const frozen = await holders();

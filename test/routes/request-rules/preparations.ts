@@ -62,6 +62,7 @@ const PREPARATIONS: Readonly<Record<string, Preparation>> = {
     await call(site, 'POST G/master/transfer', { to: 'a' });
     return { body: { to: 'b' } };
   },
+  setLease: async ({ leaseMs }) => (leaseMs === undefined ? undefined : { body: { leaseMs } }),
   preferMaster: async () => ({ body: { node: null } }),
 
   async addGroup(site) {

@@ -19,6 +19,8 @@ export interface Site {
   readonly refusals: Readonly<Record<string, string>>;
   /** How much longer than its deadline an answer can take. */
   readonly slackMs: number;
+  /** The length of the master lease, if the example must not change it. */
+  readonly leaseMs?: number;
   /** Gives a voter of `main` an empty store, and returns its id. */
   loseStore(): Promise<string>;
   /** Freezes enough servers that nothing can be committed. They keep their connections. Returns the function that ends this. */
