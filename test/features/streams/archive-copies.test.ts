@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import type { NodeId } from '../../../src/core/ids.js';
+import { StoredLog } from '../../../src/engine/group/kept-log/stored-log.js';
 import { copyGroup, gather, planGathering } from '../../../src/engine/offline/gather-groups.js';
 import { readableLog } from '../../../src/engine/offline/readable-log.js';
 import { planRecovery } from '../../../src/engine/offline/recover-group.js';
@@ -322,6 +323,37 @@ test('a crash right after a compaction does not bring deleted values back from a
     ['c'],
   );
   assert.deepEqual(await load(cluster, 'b', 's'), lines);
+});
+
+test('a compaction fails if the store fails during its trim, and succeeds when it is repeated', async (t) => {
+  for (const keptDeletions of [0, 1]) {
+    const cluster = await started({ leaseMs: 60_000 });
+    await cluster.result(cluster.group('a').master.transfer('a'));
+    const lines = await append(cluster, 's', 2);
+    await append(cluster, 'secret');
+    await remove(cluster, 'secret');
+    const deletion = cluster.group('a').log.applied;
+    await addGarbage(cluster, 80, 10);
+    if (keptDeletions > 0) {
+      await append(cluster, 'recent');
+      await remove(cluster, 'recent');
+    }
+    const { trim } = StoredLog.prototype;
+    const failing = t.mock.method(StoredLog.prototype, 'trim', function (this: StoredLog, before: number) {
+      if (before > deletion) {
+        cluster.failNextCommit('b', 'before');
+        failing.mock.restore();
+      }
+      return trim.call(this, before);
+    });
+    const compact = () => cluster.result(cluster.node('b').compact({ deadline: Infinity }));
+    await assert.rejects(compact(), { code: 'store-unavailable' });
+    assert.ok(cluster.hasOnDisk('b', 'secret-value'));
+    await cluster.until('b is ready', () => isReady(cluster, 'b'));
+    assert.equal((await compact()).length, keptDeletions);
+    assert.ok(!cluster.hasOnDisk('b', 'secret-value'));
+    assert.deepEqual(await load(cluster, 'b', 's'), lines);
+  }
 });
 
 test('nodes that have all forgotten a move do not report the moved values as lost', async () => {

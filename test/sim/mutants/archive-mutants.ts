@@ -116,6 +116,12 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a crash right after a compaction does not bring deleted values back from a member that was down',
   ),
   scripted(
+    'a compaction takes a write to the reopened store as proof of its trim',
+    { 'failed-trims-are-not-confirmed': instead('if (false) throw') },
+    COPIES,
+    'a compaction fails if the store fails during its trim, and succeeds when it is repeated',
+  ),
+  scripted(
     'a restarted node copies what it had trimmed',
     { 'stored-trims-are-not-undone': instead('this.firstKept') },
     COPIES,

@@ -59,9 +59,10 @@ export class Erasure {
       if (held < limit && (cut >= held || hasOthers)) await mover.moveBefore(skipped.idOf(limit));
       await this.#trim(keptLog.bounds.firstRetained, cut);
     }
-    if (cut >= this.#firstStored) return this.#remaining(cut);
+    // Both answers say that the values before the stored log are gone, so the disk has to confirm that.
+    const remaining = cut < this.#firstStored ? null : this.#remaining(cut);
     if (cut >= 0) await keptLog.forgetDurably();
-    return null;
+    return remaining;
   }
 
   get #firstStored(): InstanceId {

@@ -228,12 +228,18 @@ export class KeptLog {
 
   /**
    * Resolves when this node's disk says that the log before `firstKept` has expired. A trim leaves that to a later flush, so after a
-   * crash, the node might copy the trimmed entries back from a member that still has them. Rejects if the store fails first.
+   * crash, the node might copy the trimmed entries back from a member that still has them.
+   *
+   * This also proves that the trims so far are on disk, which the ranges in memory don't, because they change before the store does.
+   * A trim that fails makes all writes fail until the store is reopened. So this rejects if the store fails first, and also if it has
+   * failed already: the write would then wait for the reopened store, which has the trimmed entries again, and succeed there.
    */
-  forgetDurably(): Promise<void> {
+  async forgetDurably(): Promise<void> {
+    const { loop } = this.#group;
+    if (loop.replica === null) throw new Error('the store failed or the group stopped before its trim was on disk');
     this.forgetBelow(this.firstKept);
     const json = JSON.stringify(this.#forgotten);
-    return this.#group.loop.writeDurably({ type: 'variable', name: FORGOTTEN_VARIABLE, json });
+    await loop.writeDurably({ type: 'variable', name: FORGOTTEN_VARIABLE, json });
   }
 
   get #forgotten(): Forgotten & { readonly version: -1 } {
