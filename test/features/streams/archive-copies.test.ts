@@ -347,7 +347,7 @@ test('a compaction fails if the store fails during its trim, and succeeds when i
       return trim.call(this, before);
     });
     const compact = () => cluster.result(cluster.node('b').compact({ deadline: Infinity }));
-    await assert.rejects(compact(), { code: 'store-unavailable' });
+    await assert.rejects(compact(), { code: 'store-unavailable', message: /deleted values may still be on/ });
     assert.ok(cluster.hasOnDisk('b', 'secret-value'));
     await cluster.until('b is ready', () => isReady(cluster, 'b'));
     assert.equal((await compact()).length, keptDeletions);

@@ -468,3 +468,18 @@ test('a compaction fails while a backup keeps deleted values on the disk', async
     message: /^the group main may still have values of deleted streams on this node: .* a backup /,
   });
 });
+
+test('a compaction names the reason if the node stops before its trim', async () => {
+  const cluster = await started({ nodes: ['a'] });
+  await append(cluster, 'kept');
+  await append(cluster, 'secret');
+  await cluster.result(cluster.node('a').backup());
+  await remove(cluster, 'secret');
+  await addGarbage(cluster);
+  const refused = assert.rejects(cluster.node('a').compact({ deadline: Infinity }), {
+    code: 'store-unavailable',
+    message: /deleted .*: this node is stopping/,
+  });
+  await cluster.run(2000);
+  await cluster.result(Promise.all([refused, cluster.node('a').close()]));
+});

@@ -18,7 +18,7 @@ import type { Trimmer } from '../kept-log/trimmer.js';
 import type { Mover } from './mover.js';
 
 /** What this component uses. */
-interface Uses extends Pick<GroupComponents, 'clock' | 'name' | 'replicated'> {
+interface Uses extends Pick<GroupComponents, 'clock' | 'loop' | 'name' | 'replicated'> {
   readonly checkpoints: {
     readonly fallback: InstanceId;
     readonly sending: readonly unknown[];
@@ -81,11 +81,15 @@ export class Erasure {
     // A transfer of a checkpoint still holds the log for a while after its last block.
     const waitMs = TRIM_MS_MAX + (checkpoints.sending.length > 0 ? TRANSFER_SILENCE_MS_MAX : 0);
     if (await poll(clock, isDone, clock.now() + waitMs)) return;
-    const reason =
-      checkpoints.fallback + 1 < before
-        ? 'your state machines still need the log since an older checkpoint'
-        : 'this node is still copying the log, or a backup or another node is reading it';
-    throw new PaxmeshError('store-unavailable', `${reason}; compact again afterwards`);
+    throw new PaxmeshError('store-unavailable', `${this.#obstacleTo(before)}; compact again afterwards`);
+  }
+
+  /** Says why the log could not be trimmed up to `before`. */
+  #obstacleTo(before: InstanceId): string {
+    const { checkpoints, loop } = this.#group;
+    if (loop.replica === null) return 'this node is stopping, or waiting for its store';
+    if (checkpoints.fallback + 1 < before) return 'your state machines still need the log since an older checkpoint';
+    return 'this node is still copying the log, or a backup or another node is reading it';
   }
 
   #remaining(cut: InstanceId): RemainingValues {
