@@ -456,13 +456,19 @@ test("a compaction on a follower waits for the master's round", async () => {
   assert.equal(cluster.hasOnDisk(follower, 'secret-value'), false);
 });
 
-test('a compaction fails while a backup keeps deleted values on the disk', async () => {
+/** Starts a node whose open backup holds on to the values of a stream that was deleted afterwards. */
+async function deletedDuringBackup() {
   const cluster = await started({ nodes: ['a'] });
   await append(cluster, 'kept');
   await append(cluster, 'secret');
   await cluster.result(cluster.node('a').backup());
   await remove(cluster, 'secret');
   await addGarbage(cluster);
+  return cluster;
+}
+
+test('a compaction fails while a backup keeps deleted values on the disk', async () => {
+  const cluster = await deletedDuringBackup();
   await assert.rejects(cluster.result(cluster.node('a').compact({ deadline: Infinity })), {
     code: 'store-unavailable',
     message: /^the group main may still have values of deleted streams on this node: .* a backup /,
@@ -470,12 +476,7 @@ test('a compaction fails while a backup keeps deleted values on the disk', async
 });
 
 test('a compaction names the reason if the node stops before its trim', async () => {
-  const cluster = await started({ nodes: ['a'] });
-  await append(cluster, 'kept');
-  await append(cluster, 'secret');
-  await cluster.result(cluster.node('a').backup());
-  await remove(cluster, 'secret');
-  await addGarbage(cluster);
+  const cluster = await deletedDuringBackup();
   const refused = assert.rejects(cluster.node('a').compact({ deadline: Infinity }), {
     code: 'store-unavailable',
     message: /deleted .*: this node is stopping/,

@@ -231,8 +231,8 @@ export class KeptLog {
    * crash, the node might copy the trimmed entries back from a member that still has them.
    *
    * This also proves that the trims so far are on disk, which the ranges in memory don't, because they change before the store does.
-   * A trim that fails makes all writes fail until the store is reopened. So this rejects if the store fails first, and also if it has
-   * failed already: the write would then wait for the reopened store, which has the trimmed entries again, and succeed there.
+   * After a failed trim, the store refuses writes until it is reopened. A write that was queued during that time would succeed on the
+   * reopened store, which still has the entries, so a suspended group is refused here.
    */
   async forgetDurably(): Promise<void> {
     const { loop } = this.#group;
