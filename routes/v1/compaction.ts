@@ -14,7 +14,7 @@ const compactionRoutes: FastifyPluginAsync = async (app) => {
     id: 'compact',
     summary: 'Remove trimmed values and removed groups from the files of this node',
     description:
-      'Drops deleted values of streams that are beyond the limits of the retention, copies the whole kept log to new files, and responds when the old ones are deleted, which can take long. Clients can keep writing. `timeoutMs` only limits the wait for a majority of `main`. If a file has to stay, because a kept record in it cannot be read or there is no space for the copy, the response is 503 and names it. Responds with 422 if the store does not support compaction.',
+      'Drops deleted values of streams that are beyond the limits of the retention, copies the whole kept log to new files, and responds when the old ones are deleted, which can take long. Clients can keep writing. `timeoutMs` only limits the wait for a majority of `main`. If a file has to stay, because a kept record in it cannot be read or there is no space for the copy, the response is 503 and names it. If groups cannot drop their deleted values, the rest is still compacted, and the 503 has a line for each reason. Responds with 422 if the store does not support compaction.',
     config: { role: 'admin' },
     answers: { 200: ['Done', { 'application/json': Compacted }] },
     problems: [400, 422, 503, 504],

@@ -40,6 +40,17 @@ export class StoredGroups {
     return !variables.has(KEPT) || members === undefined || members.some((member) => member.id === self);
   }
 
+  /** Whether the store has any record of the group's log. */
+  async hasLog(id: GroupId): Promise<boolean> {
+    const { detached = [], last } = await this.#store.load(id, INSTANCE_MAX);
+    return last !== null || detached.length > 0;
+  }
+
+  /** Whether `keepCopy` was called for the group. */
+  async isKept(id: GroupId): Promise<boolean> {
+    return (await this.#store.variables(id)).has(KEPT);
+  }
+
   /** Keeps the log of a group that has moved, because no checkpoint could replace it if the group returns. */
   async keepCopy(id: GroupId): Promise<void> {
     await this.#endOfLog(id);

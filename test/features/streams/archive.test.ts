@@ -471,7 +471,7 @@ test('a compaction fails while a backup keeps deleted values on the disk', async
   const cluster = await deletedDuringBackup();
   await assert.rejects(cluster.result(cluster.node('a').compact({ deadline: Infinity })), {
     code: 'store-unavailable',
-    message: /^the group main may still have values of deleted streams on this node: .* a backup /,
+    message: /may still have values of deleted streams:\n {2}group main: .* a backup /,
   });
 });
 
@@ -479,7 +479,7 @@ test('a compaction names the reason if the node stops before its trim', async ()
   const cluster = await deletedDuringBackup();
   const refused = assert.rejects(cluster.node('a').compact({ deadline: Infinity }), {
     code: 'store-unavailable',
-    message: /deleted .*: this node is stopping/,
+    message: /group main: this node is stopping/,
   });
   await cluster.run(2000);
   await cluster.result(Promise.all([refused, cluster.node('a').close()]));

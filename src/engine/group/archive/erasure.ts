@@ -45,8 +45,9 @@ export class Erasure {
   /** Returns what the retention still keeps, or null. Throws if deleted values have to stay although they are beyond its limits. */
   async trimDeleted(): Promise<RemainingValues | null> {
     const { barrier, keptLog, mover, replicated } = this.#group;
-    if (!Object.hasOwn(replicated.metadata.marks.end.uses, STREAM)) return null;
-    await barrier();
+    // A group without streams needs no majority, but only the part of the log that was applied is known to have none.
+    if (this.#hasStreams || !this.#isAllApplied) await barrier();
+    if (!this.#hasStreams) return null;
     const { features, metadata, settings } = replicated;
     const { marks, skipped } = metadata;
     const cutId = features.archive?.lastCutAt ?? -1;
@@ -65,6 +66,16 @@ export class Erasure {
     return remaining;
   }
 
+  get #hasStreams(): boolean {
+    return Object.hasOwn(this.#group.replicated.metadata.marks.end.uses, STREAM);
+  }
+
+  /** Whether the state includes every record in this node's log, which can also end with a vote. */
+  get #isAllApplied(): boolean {
+    const { loop, replicated } = this.#group;
+    return loop.replica?.acceptor.vote === null && replicated.applied + 1 >= loop.replica.open;
+  }
+
   get #firstStored(): InstanceId {
     return this.#group.storedLog.ranges[0]?.first ?? 0;
   }
@@ -81,15 +92,19 @@ export class Erasure {
     // A transfer of a checkpoint still holds the log for a while after its last block.
     const waitMs = TRIM_MS_MAX + (checkpoints.sending.length > 0 ? TRANSFER_SILENCE_MS_MAX : 0);
     if (await poll(clock, isDone, clock.now() + waitMs)) return;
-    throw new PaxmeshError('store-unavailable', `${this.#obstacleTo(before)}; compact again afterwards`);
+    throw new PaxmeshError('store-unavailable', this.#obstacleTo(before));
   }
 
-  /** Says why the log could not be trimmed up to `before`. */
+  /** Says why the log could not be trimmed up to `before`, and what to do. */
   #obstacleTo(before: InstanceId): string {
-    const { checkpoints, loop } = this.#group;
-    if (loop.replica === null) return 'this node is stopping, or waiting for its store';
-    if (checkpoints.fallback + 1 < before) return 'your state machines still need the log since an older checkpoint';
-    return 'this node is still copying the log, or a backup or another node is reading it';
+    const { checkpoints, loop, replicated } = this.#group;
+    const machine = replicated.machineWithoutSnapshot;
+    if (machine !== null) return `machine ${machine} does not support snapshots, so the group keeps its whole log`;
+    const advice = 'compact again afterwards';
+    if (loop.replica === null) return `this node is stopping, or waiting for its store; ${advice}`;
+    if (checkpoints.fallback + 1 < before)
+      return `your state machines still need the log since an older checkpoint; ${advice}`;
+    return `this node is still copying the log, or a backup or another node is reading it; ${advice}`;
   }
 
   #remaining(cut: InstanceId): RemainingValues {

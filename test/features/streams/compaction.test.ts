@@ -1,0 +1,112 @@
+// A compaction answers for every group in the node's store, including those that aren't running or have no majority.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { NodeId } from '../../../src/core/ids.js';
+import type { Group } from '../../../src/engine/group/group.js';
+import { jsonDraft } from '../../../src/state/state-machine.js';
+import { Cluster, KEEP_INSTANCES } from '../../sim/cluster.js';
+
+const WITHOUT_SNAPSHOT = { name: 'plain', apply: () => ({ result: null }) };
+
+function send(cluster: Cluster, group: string, machine: string, command: object) {
+  return cluster.result(cluster.group('a', group).proposals.submit({ machine, ...jsonDraft(command) }));
+}
+
+async function addGroup(cluster: Cluster, name: string, members: readonly NodeId[]): Promise<void> {
+  await cluster.result(cluster.node('a').groups.add(name, { members }));
+  await cluster.run(1000);
+  const retention = { keepInstances: KEEP_INSTANCES, keepDays: 0 };
+  await cluster.result(cluster.group('a', name).checkpoints.setRetention(retention));
+}
+
+const secretOf = (group: string) => `secret of ${group}`;
+
+function appendSecret(cluster: Cluster, group: string) {
+  return send(cluster, group, 'stream', { op: 'append', stream: 's', value: secretOf(group) });
+}
+
+/** Adds a group with a deleted stream, followed by `instances` more. By default, the retention has then passed the deletion. */
+async function addErased(cluster: Cluster, name: string, members: readonly NodeId[], instances = KEEP_INSTANCES + 10) {
+  await addGroup(cluster, name, members);
+  await appendSecret(cluster, name);
+  await send(cluster, name, 'stream', { op: 'delete', stream: 's' });
+  for (let count = 0; count < instances; count++) await send(cluster, name, 'log', {});
+}
+
+function compact(cluster: Cluster, node: NodeId) {
+  return cluster.result(cluster.node(node).compact({ deadline: Infinity }));
+}
+
+async function moveToA(cluster: Cluster, name: string): Promise<void> {
+  await cluster.result(cluster.node('a').groups.place(name, ['a']));
+  await cluster.run(5000);
+}
+
+test('a compaction names a group whose machines cannot be created, and erases its values once they can', async () => {
+  let isBroken = false;
+  const machines = (_node: NodeId, group: string) => (isBroken && group === 'acme' ? assert.fail('no database') : []);
+  const cluster = await Cluster.start({ nodes: ['a'], machines });
+  await addErased(cluster, 'acme', ['a']);
+  cluster.kill('a');
+  isBroken = true;
+  await cluster.startNode('a');
+  await assert.rejects(compact(cluster, 'a'), {
+    code: 'store-unavailable',
+    message: /\n {2}group acme: .*no database/,
+  });
+  isBroken = false;
+  await cluster.run(6000);
+  assert.deepEqual([await compact(cluster, 'a'), cluster.hasOnDisk('a', secretOf('acme'))], [[], false]);
+});
+
+test('a compaction names a group that keeps its whole log, even after it has moved away', async () => {
+  const cluster = await Cluster.start({ machines: (_node, group) => (group === 'acme' ? [WITHOUT_SNAPSHOT] : []) });
+  await addErased(cluster, 'acme', ['a', 'b']);
+  await assert.rejects(compact(cluster, 'b'), { message: /group acme: machine plain does not support snapshots/ });
+  await moveToA(cluster, 'acme');
+  await assert.rejects(compact(cluster, 'b'), { message: /group acme: the group has moved away, but this node keeps/ });
+  await cluster.result(cluster.node('a').groups.remove('acme'));
+  assert.deepEqual([await compact(cluster, 'b'), cluster.hasOnDisk('b', secretOf('acme'))], [[], false]);
+});
+
+test('a compaction that fails names every group that still has deleted values, and erases the others', async () => {
+  const cluster = await Cluster.start();
+  await addErased(cluster, 'one', ['a', 'c']);
+  await addErased(cluster, 'two', ['a', 'c']);
+  await addErased(cluster, 'recent', ['a'], 0);
+  await addErased(cluster, 'done', ['a']);
+  cluster.kill('c');
+  await assert.rejects(compact(cluster, 'a'), {
+    code: 'store-unavailable',
+    message: /streams:\n {2}groups one, two: only 1 of 2 members .*\n {2}group recent: .* compact again after .*$/,
+  });
+  assert.equal(cluster.hasOnDisk('a', secretOf('done')), false);
+});
+
+test('a compaction needs no majority for a group without streams, unless its log has more than it has applied', async () => {
+  let isCutOff = () => false;
+  const cluster = await Cluster.start({ isLost: ({ from, group }) => from === 'c' && group !== 'main' && isCutOff() });
+  await addGroup(cluster, 'acme', ['a', 'c']);
+  await cluster.run(100);
+  isCutOff = () => true;
+  assert.deepEqual(await compact(cluster, 'a'), []);
+  // Node a votes for the first value of a stream, and never learns what became of it.
+  isCutOff = () => cluster.hasOnDisk('a', secretOf('acme'));
+  await assert.rejects(appendSecret(cluster, 'acme'), { outcome: 'unknown' });
+  assert.ok(isCutOff());
+  await assert.rejects(compact(cluster, 'a'), { code: 'store-unavailable', message: /group acme: / });
+});
+
+test('a compaction erases a group that moves away while it runs', async (t) => {
+  const cluster = await Cluster.start();
+  await addErased(cluster, 'acme', ['a', 'b']);
+  const { erasure } = cluster.group('b', 'acme') as Group;
+  const trimDeleted = erasure.trimDeleted.bind(erasure);
+  const trims = t.mock.method(erasure, 'trimDeleted', async () => {
+    await cluster.node('a').groups.place('acme', ['a']);
+    while (cluster.node('b').group('acme') !== undefined) await cluster.group('a').machines.barrier();
+    return trimDeleted();
+  });
+  assert.deepEqual([await compact(cluster, 'b'), cluster.hasOnDisk('b', secretOf('acme'))], [[], false]);
+  await assert.rejects(trims.mock.calls[0]?.result ?? assert.fail());
+});
