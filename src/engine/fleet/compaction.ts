@@ -1,7 +1,7 @@
 // `paxmesh compact` on one node: each group trims its deleted values from the log, and then the store rewrites its files.
 //
 // The answer is about the disk, so it starts from the groups in the store, and not from those that are running. A stored group only counts
-// as done if it has trimmed its deleted values, or if it has no log. Every other group is named, whatever the reason.
+// as done if it has trimmed its deleted values, or if it has no log with streams. Every other group is named, whatever the reason.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';
@@ -16,13 +16,16 @@ import type { RemainingValues } from '../views.js';
 import type { GroupReconciler } from './group-reconciler.js';
 import type { StoredGroups } from './stored-groups.js';
 
+const LOG_KEPT =
+  'this node kept the whole log when the group moved away, because a machine did not support snapshots; once all of them do, move the group to this node and away again';
+
 interface Uses {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly timeoutMs: Millis;
   readonly store: Pick<LogStore, 'compact'>;
   readonly stored: StoredGroups;
-  readonly reconciler: Pick<GroupReconciler, 'check' | 'listChanged' | 'machinesFailureOf'>;
+  readonly reconciler: Pick<GroupReconciler, 'check' | 'isElsewhere' | 'listChanged' | 'machinesFailureOf'>;
   /** The groups that run on this node. */
   readonly groups: ReadonlyMap<GroupId, Group>;
   main(): Group;
@@ -94,16 +97,15 @@ export class Compaction {
     return listed !== undefined && this.#node.groups.has(id) && !isAssigned(this.#node.self, listed);
   }
 
-  /** Says why the store may have deleted values of a group that wasn't running, or returns null if it has no log. */
+  /** Says why the store may have deleted values of a group that wasn't running, or returns null if it has none. */
   async #obstacleOf(id: GroupId): Promise<string | null> {
-    const { groups, reconciler, stored } = this.#node;
+    const { reconciler, stored } = this.#node;
     if (!(await stored.hasLog(id))) return null;
     const failure = reconciler.machinesFailureOf(id);
-    const isListed = this.#listed(id) !== undefined;
-    if (isListed && failure !== null) return `${failure}; fix that, and compact again`;
-    if (isListed && !groups.has(id) && (await stored.isKept(id)))
-      return 'the group has moved away, but this node keeps its whole log, because one of its machines does not support snapshots';
-    return 'the group was moved, started or removed during the compaction; compact again';
+    if (failure !== null && this.#listed(id) !== undefined) return `${failure}; fix that, and compact again`;
+    const kept = reconciler.isElsewhere(id) ? await stored.keptCopy(id) : null;
+    if (kept === null) return 'the group was moved, started or removed during the compaction; compact again';
+    return kept.mayHaveStreams ? LOG_KEPT : null;
   }
 
   /** Returns undefined for `main`, and for a group that was removed. */
@@ -125,5 +127,5 @@ function describe(failures: readonly Failure[]): string {
   const lines = [...groupsByDetail].map(
     ([detail, groups]) => `  ${groups.length === 1 ? 'group' : 'groups'} ${groups.join(', ')}: ${detail}`,
   );
-  return ["this node's files were compacted, but they may still have values of deleted streams:", ...lines].join('\n');
+  return ["this node's files were compacted, but they may still have values of deleted streams", ...lines].join('\n');
 }

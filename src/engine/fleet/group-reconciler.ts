@@ -17,7 +17,7 @@ import type { Group } from '../group/group.js';
 import type { Clock, Timer, Trace } from '../ports.js';
 import { sleep } from '../sleep.js';
 import type { ReadyCheck } from '../views.js';
-import type { StoredGroups } from './stored-groups.js';
+import type { KeptCopy, StoredGroups } from './stored-groups.js';
 
 const CATCH_UP_RETRY_MS = 20;
 const RETRY_MS = 1000;
@@ -53,8 +53,8 @@ export class GroupReconciler {
   /** Why the last attempt failed, or null if it succeeded. */
   #failure: string | null = null;
   #nextLook: Timer | null = null;
-  /** Groups that have left this node and still have data here. */
-  readonly #leaving = new Map<GroupId, { readonly keepsLog: boolean }>();
+  /** Groups that have left this node and still have data here. Null if their log is to be deleted. */
+  readonly #leaving = new Map<GroupId, KeptCopy | null>();
   /** Groups of other nodes that need nothing from this one. */
   readonly #elsewhere = new Set<GroupId>();
   /** The placement versions that the groups on this node have seen. */
@@ -74,6 +74,11 @@ export class GroupReconciler {
   /** Returns why the app couldn't create the machines of this group, or null. */
   machinesFailureOf(id: GroupId): string | null {
     return this.#withoutMachines.get(id)?.detail ?? null;
+  }
+
+  /** Whether this group is on other nodes, and has finished leaving this one if it was ever here. */
+  isElsewhere(id: GroupId): boolean {
+    return this.#elsewhere.has(id);
   }
 
   /** A check that fails while this node may lack groups of the list, or null. */
@@ -241,7 +246,7 @@ export class GroupReconciler {
 
   /** Only the group's own log proves that it doesn't count on this node, because its master may have old news from `main`. */
   #leave(group: Group, { places }: AddedGroup): void {
-    const { replica, health, replicated } = group;
+    const { erasure, replica, health, replicated } = group;
     const isMember = replica === null || memberOf(replica.membership, this.#node.self) !== undefined;
     if (isMember && (replica === null || health.missingThrough === null)) {
       // The members that this node knows may all have left, too.
@@ -249,7 +254,10 @@ export class GroupReconciler {
       this.#lookAgain();
       return;
     }
-    this.#leaving.set(group.id, { keepsLog: replicated.machineWithoutSnapshot !== null });
+    this.#leaving.set(
+      group.id,
+      replicated.machineWithoutSnapshot === null ? null : { mayHaveStreams: erasure.mayHaveValues },
+    );
     this.#node.running.end(group);
   }
 
@@ -264,8 +272,8 @@ export class GroupReconciler {
   /** Includes groups that were removed while this node was down. */
   async #deleteOthers(): Promise<void> {
     const { stored } = this.#node;
-    for (const [id, { keepsLog }] of this.#leaving) {
-      await (keepsLog ? stored.keepCopy(id) : stored.deleteCopy(id));
+    for (const [id, kept] of this.#leaving) {
+      await (kept === null ? stored.deleteCopy(id) : stored.keepCopy(id, kept));
       this.#leaving.delete(id);
       this.#elsewhere.add(id);
       // The group may have been assigned to this node again.

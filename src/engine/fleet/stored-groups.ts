@@ -12,6 +12,11 @@ const KEPT = 'kept';
 /** The value of a variable that only marks a group. */
 const MARK = JSON.stringify({ version: -1 });
 
+/** What a compaction needs to know about the log of a group that has moved away, without reading it. */
+export interface KeptCopy {
+  readonly mayHaveStreams: boolean;
+}
+
 export class StoredGroups {
   readonly #store: LogStore;
   readonly #loop: Pick<EventLoop, 'writeDurably'>;
@@ -46,15 +51,16 @@ export class StoredGroups {
     return last !== null || detached.length > 0;
   }
 
-  /** Whether `keepCopy` was called for the group. */
-  async isKept(id: GroupId): Promise<boolean> {
-    return (await this.#store.variables(id)).has(KEPT);
+  /** Returns what `keepCopy` has recorded, or null. It's outdated if the group has returned since. */
+  async keptCopy(id: GroupId): Promise<KeptCopy | null> {
+    const json = (await this.#store.variables(id)).get(KEPT);
+    return json === undefined ? null : JSON.parse(json);
   }
 
   /** Keeps the log of a group that has moved, because no checkpoint could replace it if the group returns. */
-  async keepCopy(id: GroupId): Promise<void> {
+  async keepCopy(id: GroupId, copy: KeptCopy): Promise<void> {
     await this.#endOfLog(id);
-    await this.#loop.writeDurably(id, { type: 'variable', name: KEPT, json: MARK });
+    await this.#loop.writeDurably(id, { type: 'variable', name: KEPT, json: JSON.stringify({ version: -1, ...copy }) });
   }
 
   /**

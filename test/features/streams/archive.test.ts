@@ -471,7 +471,7 @@ test('a compaction fails while a backup keeps deleted values on the disk', async
   const cluster = await deletedDuringBackup();
   await assert.rejects(cluster.result(cluster.node('a').compact({ deadline: Infinity })), {
     code: 'store-unavailable',
-    message: /may still have values of deleted streams:\n {2}group main: .* a backup /,
+    message: /may still have values of deleted streams\n {2}group main: .* a backup /,
   });
 });
 

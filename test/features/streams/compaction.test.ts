@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { NodeId } from '../../../src/core/ids.js';
 import type { Group } from '../../../src/engine/group/group.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
+import { purse } from '../../purse.js';
 import { Cluster, KEEP_INSTANCES } from '../../sim/cluster.js';
 
 const WITHOUT_SNAPSHOT = { name: 'plain', apply: () => ({ result: null }) };
@@ -25,16 +26,26 @@ function appendSecret(cluster: Cluster, group: string) {
   return send(cluster, group, 'stream', { op: 'append', stream: 's', value: secretOf(group) });
 }
 
-/** Adds a group with a deleted stream, followed by `instances` more. By default, the retention has then passed the deletion. */
-async function addErased(cluster: Cluster, name: string, members: readonly NodeId[], instances = KEEP_INSTANCES + 10) {
+/** Writes and deletes a stream, and then `instances` more. By default, the retention has then passed the deletion. */
+async function eraseSecret(cluster: Cluster, group: string, instances = KEEP_INSTANCES + 10): Promise<void> {
+  await appendSecret(cluster, group);
+  await send(cluster, group, 'stream', { op: 'delete', stream: 's' });
+  for (let count = 0; count < instances; count++) await send(cluster, group, 'log', {});
+}
+
+async function addErased(cluster: Cluster, name: string, members: readonly NodeId[], instances?: number) {
   await addGroup(cluster, name, members);
-  await appendSecret(cluster, name);
-  await send(cluster, name, 'stream', { op: 'delete', stream: 's' });
-  for (let count = 0; count < instances; count++) await send(cluster, name, 'log', {});
+  await eraseSecret(cluster, name, instances);
 }
 
 function compact(cluster: Cluster, node: NodeId) {
   return cluster.result(cluster.node(node).compact({ deadline: Infinity }));
+}
+
+async function restart(cluster: Cluster, node: NodeId): Promise<void> {
+  cluster.kill(node);
+  await cluster.startNode(node);
+  await cluster.run(1000);
 }
 
 async function moveToA(cluster: Cluster, name: string): Promise<void> {
@@ -64,9 +75,45 @@ test('a compaction names a group that keeps its whole log, even after it has mov
   await addErased(cluster, 'acme', ['a', 'b']);
   await assert.rejects(compact(cluster, 'b'), { message: /group acme: machine plain does not support snapshots/ });
   await moveToA(cluster, 'acme');
-  await assert.rejects(compact(cluster, 'b'), { message: /group acme: the group has moved away, but this node keeps/ });
+  await assert.rejects(compact(cluster, 'b'), { message: /group acme: this node kept the whole log when the group/ });
   await cluster.result(cluster.node('a').groups.remove('acme'));
   assert.deepEqual([await compact(cluster, 'b'), cluster.hasOnDisk('b', secretOf('acme'))], [[], false]);
+});
+
+test('a compaction succeeds if the log that was kept after a move has no streams', async () => {
+  const cluster = await Cluster.start({ machines: (_node, group) => (group === 'acme' ? [WITHOUT_SNAPSHOT] : []) });
+  await addGroup(cluster, 'acme', ['a', 'b']);
+  await moveToA(cluster, 'acme');
+  assert.deepEqual(await compact(cluster, 'b'), []);
+  await restart(cluster, 'b');
+  assert.deepEqual(await compact(cluster, 'b'), []);
+});
+
+test('a compaction says how to release the log that is kept for a new machine, or for its new version', async () => {
+  let version = 1;
+  const cluster = await Cluster.start({ nodes: ['a'], machines: () => [purse(version)], awaitsRestore: true });
+  const useMachine = (more = {}) => {
+    const command = { machine: 'purse', encoding: 'utf8', bytes: Buffer.from('paid'), ...more } as const;
+    return cluster.result(cluster.group('a', 'acme').proposals.submit(command));
+  };
+  const erasesAfterRestart = async () => {
+    await assert.rejects(compact(cluster, 'a'), { message: /snapshot of machine purse yet, .*; restart this node, / });
+    await restart(cluster, 'a');
+    assert.deepEqual([await compact(cluster, 'a'), cluster.hasOnDisk('a', secretOf('acme'))], [[], false]);
+  };
+  await addGroup(cluster, 'acme', ['a']);
+  await useMachine();
+  await eraseSecret(cluster, 'acme');
+  await erasesAfterRestart();
+
+  version = 2;
+  await restart(cluster, 'a');
+  await eraseSecret(cluster, 'acme');
+  await assert.rejects(compact(cluster, 'a'), {
+    message: /used version 2 of machine purse yet, .*; wait until one has/,
+  });
+  await useMachine({ version });
+  await erasesAfterRestart();
 });
 
 test('a compaction that fails names every group that still has deleted values, and erases the others', async () => {
@@ -78,7 +125,7 @@ test('a compaction that fails names every group that still has deleted values, a
   cluster.kill('c');
   await assert.rejects(compact(cluster, 'a'), {
     code: 'store-unavailable',
-    message: /streams:\n {2}groups one, two: only 1 of 2 members .*\n {2}group recent: .* compact again after .*$/,
+    message: /streams\n {2}groups one, two: only 1 of 2 members .*\n {2}group recent: .* compact again after .*$/,
   });
   assert.equal(cluster.hasOnDisk('a', secretOf('done')), false);
 });

@@ -21,6 +21,7 @@ import type { Mover } from './mover.js';
 interface Uses extends Pick<GroupComponents, 'clock' | 'loop' | 'name' | 'replicated'> {
   readonly checkpoints: {
     readonly fallback: InstanceId;
+    readonly fallbackReason: string | null;
     readonly sending: readonly unknown[];
     take(options: TimeoutOptions): Promise<unknown>;
   };
@@ -42,11 +43,18 @@ export class Erasure {
     this.#group = group;
   }
 
+  /** Whether this node's log might have values of streams. Records that weren't applied yet count, and so does a vote at its end. */
+  get mayHaveValues(): boolean {
+    const { loop, replicated } = this.#group;
+    const isAllApplied = loop.replica?.acceptor.vote === null && replicated.applied + 1 >= loop.replica.open;
+    return this.#hasStreams || !isAllApplied;
+  }
+
   /** Returns what the retention still keeps, or null. Throws if deleted values have to stay although they are beyond its limits. */
   async trimDeleted(): Promise<RemainingValues | null> {
     const { barrier, keptLog, mover, replicated } = this.#group;
-    // A group without streams needs no majority, but only the part of the log that was applied is known to have none.
-    if (this.#hasStreams || !this.#isAllApplied) await barrier();
+    // A group without streams needs no majority.
+    if (this.mayHaveValues) await barrier();
     if (!this.#hasStreams) return null;
     const { features, metadata, settings } = replicated;
     const { marks, skipped } = metadata;
@@ -68,12 +76,6 @@ export class Erasure {
 
   get #hasStreams(): boolean {
     return Object.hasOwn(this.#group.replicated.metadata.marks.end.uses, STREAM);
-  }
-
-  /** Whether the state includes every record in this node's log, which can also end with a vote. */
-  get #isAllApplied(): boolean {
-    const { loop, replicated } = this.#group;
-    return loop.replica?.acceptor.vote === null && replicated.applied + 1 >= loop.replica.open;
   }
 
   get #firstStored(): InstanceId {
@@ -103,7 +105,7 @@ export class Erasure {
     const advice = 'compact again afterwards';
     if (loop.replica === null) return `this node is stopping, or waiting for its store; ${advice}`;
     if (checkpoints.fallback + 1 < before)
-      return `your state machines still need the log since an older checkpoint; ${advice}`;
+      return `${checkpoints.fallbackReason ?? 'this node has no recent checkpoint; take one'}, and compact again`;
     return `this node is still copying the log, or a backup or another node is reading it; ${advice}`;
   }
 
