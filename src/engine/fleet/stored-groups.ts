@@ -4,10 +4,13 @@ import { INSTANCE_MAX } from '../../core/limits.js';
 import type { Membership } from '../../core/membership.js';
 import { MAIN } from '../../state/system/groups.js';
 import { CHECKPOINT_VARIABLE, NO_CHECKPOINT } from '../group/log/checkpoint.js';
-import { DELETED, type LogStore, replacedIn } from '../log-store.js';
+import { DELETED, type LogStore, replacedIn, type StoredGroup } from '../log-store.js';
 import type { EventLoop } from '../loop/event-loop.js';
 
-/** Marks a group that has left this node without being deleted, so that it isn't read at each start. */
+/**
+ * Marks a group that has left this node without being deleted, so that it isn't read at each start. Its `firstStream` is the first
+ * instance that may have a value of a stream.
+ */
 const KEPT = 'kept';
 /** The value of a variable that only marks a group. */
 const MARK = JSON.stringify({ version: -1 });
@@ -51,16 +54,20 @@ export class StoredGroups {
     return last !== null || detached.length > 0;
   }
 
-  /** Returns what `keepCopy` has recorded, or null. It's outdated if the group has returned since. */
+  /** Returns null unless the group's log was kept when it moved away. */
   async keptCopy(id: GroupId): Promise<KeptCopy | null> {
     const json = (await this.#store.variables(id)).get(KEPT);
-    return json === undefined ? null : JSON.parse(json);
+    if (json === undefined) return null;
+    // The log can have grown since it was marked, if the group began to return and this node crashed before it was a member again.
+    const { firstStream = 0 }: { firstStream?: InstanceId } = JSON.parse(json);
+    return { mayHaveStreams: firstStream < endOf(await this.#store.load(id, INSTANCE_MAX)) };
   }
 
   /** Keeps the log of a group that has moved, because no checkpoint could replace it if the group returns. */
-  async keepCopy(id: GroupId, copy: KeptCopy): Promise<void> {
-    await this.#endOfLog(id);
-    await this.#loop.writeDurably(id, { type: 'variable', name: KEPT, json: JSON.stringify({ version: -1, ...copy }) });
+  async keepCopy(id: GroupId, { mayHaveStreams }: KeptCopy): Promise<void> {
+    const end = await this.#endOfLog(id);
+    const json = JSON.stringify({ version: -1, firstStream: mayHaveStreams ? 0 : end });
+    await this.#loop.writeDurably(id, { type: 'variable', name: KEPT, json });
   }
 
   /**
@@ -86,8 +93,7 @@ export class StoredGroups {
   async #endOfLog(id: GroupId): Promise<InstanceId> {
     // This write changes nothing, but is flushed after all earlier ones.
     await this.#loop.writeDurably(id, { type: 'begin', instance: 0 });
-    const { last, firstKept } = await this.#store.load(id, INSTANCE_MAX);
-    return last === null ? firstKept : last.instance + 1;
+    return endOf(await this.#store.load(id, INSTANCE_MAX));
   }
 
   /** Keeps this node out of the group until it has a checkpoint with all instances before `end`. */
@@ -103,4 +109,9 @@ export class StoredGroups {
     for (const checkpoint of await this.#store.checkpoints(id)) await this.#store.dropCheckpoint(id, checkpoint);
     await this.#store.trim(id, before);
   }
+}
+
+/** Returns the first instance after the log. */
+function endOf({ last, firstKept }: StoredGroup): InstanceId {
+  return last === null ? firstKept : last.instance + 1;
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../../src/core/ids.js';
+import { TEACH_ENTRIES_MAX } from '../../../src/core/limits.js';
 import type { Group } from '../../../src/engine/group/group.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
 import { purse } from '../../purse.js';
@@ -89,6 +90,37 @@ test('a compaction succeeds if the log that was kept after a move has no streams
   assert.deepEqual(await compact(cluster, 'b'), []);
 });
 
+test('a compaction names a kept log that got streams while its group tried to return', async () => {
+  let isCutOff = () => false;
+  const cluster = await Cluster.start({
+    machines: (_node, group) => (group === 'acme' ? [WITHOUT_SNAPSHOT] : []),
+    isLost: ({ to }) => to === 'b' && isCutOff(),
+  });
+  await addGroup(cluster, 'acme', ['a', 'b']);
+  await moveToA(cluster, 'acme');
+  // The log is too long for one message, so b gets the secret before it learns that it's a member again.
+  await eraseSecret(cluster, 'acme', 2 * TEACH_ENTRIES_MAX);
+  isCutOff = () => cluster.hasOnDisk('b', secretOf('acme'));
+  await cluster.result(cluster.node('a').groups.place('acme', ['a', 'b']));
+  assert.ok(isCutOff());
+  cluster.kill('b');
+  isCutOff = () => false;
+  await moveToA(cluster, 'acme');
+  await cluster.startNode('b');
+  await assert.rejects(compact(cluster, 'b'), { message: /group acme: this node kept the whole log/ });
+});
+
+test('a compaction names a machine that cannot restore its snapshot', async () => {
+  const machines = () => [{ ...purse(1), restore: () => Promise.reject(new Error('a bug')) }];
+  const cluster = await Cluster.start({ nodes: ['a'], machines, awaitsRestore: true });
+  await addGroup(cluster, 'acme', ['a']);
+  await send(cluster, 'acme', 'purse', {});
+  await eraseSecret(cluster, 'acme');
+  await assert.rejects(compact(cluster, 'a'), { message: /restart this node/ });
+  await restart(cluster, 'a');
+  await assert.rejects(compact(cluster, 'a'), { message: /machine purse failed to restore its snapshot, .*; fix the/ });
+});
+
 test('a compaction says how to release the log that is kept for a new machine, or for its new version', async () => {
   let version = 1;
   const cluster = await Cluster.start({ nodes: ['a'], machines: () => [purse(version)], awaitsRestore: true });
@@ -110,7 +142,7 @@ test('a compaction says how to release the log that is kept for a new machine, o
   await restart(cluster, 'a');
   await eraseSecret(cluster, 'acme');
   await assert.rejects(compact(cluster, 'a'), {
-    message: /used version 2 of machine purse yet, .*; wait until one has/,
+    message: /used version 2 of machine purse yet, .* send the machine a command/,
   });
   await useMachine({ version });
   await erasesAfterRestart();

@@ -87,13 +87,17 @@ export class Erasure {
     const { checkpoints, clock, replicated, trimmer } = this.#group;
     const needsCheckpoint = this.#firstStored < before && checkpoints.fallback + 1 < before;
     if (needsCheckpoint && replicated.machineWithoutSnapshot === null) await checkpoints.take({ timeoutMs: Infinity });
-    const isDone = () => {
+    const isTrimmed = () => this.#firstStored >= before || cut < this.#firstStored;
+    // There's no point in waiting for something that only an operator can change, and many groups may have the same machine.
+    const needsOperator = replicated.machineWithoutSnapshot !== null || checkpoints.fallbackReason !== null;
+    const isBlocked = () => needsOperator && checkpoints.fallback < Math.min(cut, before - 1);
+    const hasEnded = () => {
       trimmer.consider(true);
-      return (this.#firstStored >= before || cut < this.#firstStored) && !trimmer.isTrimming;
+      return (isTrimmed() || isBlocked()) && !trimmer.isTrimming;
     };
     // A transfer of a checkpoint still holds the log for a while after its last block.
     const waitMs = TRIM_MS_MAX + (checkpoints.sending.length > 0 ? TRANSFER_SILENCE_MS_MAX : 0);
-    if (await poll(clock, isDone, clock.now() + waitMs)) return;
+    if ((await poll(clock, hasEnded, clock.now() + waitMs)) && isTrimmed()) return;
     throw new PaxmeshError('store-unavailable', this.#obstacleTo(before));
   }
 
