@@ -338,6 +338,13 @@ describe('a client command', () => {
     assert.match(repeated.stderr, /outcome: unknown/);
   });
 
+  test('prints the outcome on the first line of an error that has several', async () => {
+    status = 503;
+    answer = '{"code":"store-unavailable","detail":"values remain\\n  group acme: no majority","outcome":"none"}';
+    const { stderr } = await paxmesh(['compact'], { env });
+    assert.equal(stderr, 'paxmesh: store-unavailable: values remain (outcome: none)\n  group acme: no majority\n');
+  });
+
   test('names options where the API names parameters and headers', async () => {
     status = 409;
     answer = '{"code":"would-lose-quorum","detail":"add ?force=true to do it","outcome":"none"}';

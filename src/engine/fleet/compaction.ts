@@ -2,6 +2,9 @@
 //
 // The answer is about the disk, so it starts from the groups in the store, and not from those that are running. A stored group only counts
 // as done if it has trimmed its deleted values, or if it has no log with streams. Every other group is named, whatever the reason.
+//
+// Starting from the running groups would report success while deleted values are still in the files. A group has a log without running
+// if the app can't create its machines, or if it has moved away and a machine without snapshots made this node keep the log.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';

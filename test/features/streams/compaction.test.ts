@@ -4,7 +4,9 @@ import { test } from 'node:test';
 import type { NodeId } from '../../../src/core/ids.js';
 import { TEACH_ENTRIES_MAX } from '../../../src/core/limits.js';
 import type { Group } from '../../../src/engine/group/group.js';
+import { VERSION_PAUSE_MS } from '../../../src/engine/limits.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
+import { MAIN } from '../../../src/state/system/groups.js';
 import { purse } from '../../purse.js';
 import { Cluster, KEEP_INSTANCES } from '../../sim/cluster.js';
 
@@ -110,6 +112,48 @@ test('a compaction names a kept log that got streams while its group tried to re
   await assert.rejects(compact(cluster, 'b'), { message: /group acme: this node kept the whole log/ });
 });
 
+test('a compaction asks to be repeated if a group returns to its kept log while it runs', async (t) => {
+  const cluster = await Cluster.start({ machines: (_node, group) => (group === 'acme' ? [WITHOUT_SNAPSHOT] : []) });
+  await addGroup(cluster, 'acme', ['a', 'b']);
+  await moveToA(cluster, 'acme');
+  await eraseSecret(cluster, 'acme');
+  await addGroup(cluster, 'later', ['a', 'b']);
+  // The compaction has passed acme when it gets to this group.
+  t.mock.method((cluster.group('b', 'later') as Group).erasure, 'trimDeleted', async () => {
+    await cluster.node('a').groups.place('acme', ['a', 'b']);
+    return null;
+  });
+  await assert.rejects(compact(cluster, 'b'), { message: /group acme: the group was moved, .*; compact again$/ });
+});
+
+test('a compaction names a group that is not running, even if all its records are detached', async () => {
+  let isBroken = false;
+  const machines = (_node: NodeId, group: string) => (isBroken && group === 'acme' ? assert.fail('no database') : []);
+  const cluster = await Cluster.start({ nodes: ['a'], machines });
+  await addErased(cluster, 'acme', ['a']);
+  const end = cluster.group('a', 'acme').log.lastChosen + 1;
+  cluster.kill('a');
+  // This is what installing a checkpoint from another member does to the log.
+  const store = cluster.storeOf('a');
+  await store.open();
+  const group = (await store.groups()).find((id) => id !== MAIN) ?? assert.fail();
+  await store.commit([{ group, writes: [{ type: 'begin', instance: end + 100, detachesBefore: end }] }]);
+  await store.close();
+  isBroken = true;
+  await cluster.startNode('a');
+  await assert.rejects(compact(cluster, 'a'), { message: /group acme: .*no database/ });
+});
+
+test('a compaction does not wait for an obstacle that only an operator can remove', async () => {
+  const cluster = await Cluster.start({ nodes: ['a'], machines: () => [purse(1)], awaitsRestore: true });
+  await addGroup(cluster, 'acme', ['a']);
+  await send(cluster, 'acme', 'purse', {});
+  await eraseSecret(cluster, 'acme');
+  const refused = assert.rejects(cluster.node('a').compact({ deadline: Infinity }), { message: /restart this node/ });
+  const second = new Promise((resolve) => cluster.time.after(1000, () => resolve('still waiting')));
+  assert.equal(await cluster.result(Promise.race([refused, second])), undefined);
+});
+
 test('a compaction names a machine that cannot restore its snapshot', async () => {
   const machines = () => [{ ...purse(1), restore: () => Promise.reject(new Error('a bug')) }];
   const cluster = await Cluster.start({ nodes: ['a'], machines, awaitsRestore: true });
@@ -124,10 +168,7 @@ test('a compaction names a machine that cannot restore its snapshot', async () =
 test('a compaction says how to release the log that is kept for a new machine, or for its new version', async () => {
   let version = 1;
   const cluster = await Cluster.start({ nodes: ['a'], machines: () => [purse(version)], awaitsRestore: true });
-  const useMachine = (more = {}) => {
-    const command = { machine: 'purse', encoding: 'utf8', bytes: Buffer.from('paid'), ...more } as const;
-    return cluster.result(cluster.group('a', 'acme').proposals.submit(command));
-  };
+  const useMachine = () => send(cluster, 'acme', 'purse', {});
   const erasesAfterRestart = async () => {
     await assert.rejects(compact(cluster, 'a'), { message: /snapshot of machine purse yet, .*; restart this node, / });
     await restart(cluster, 'a');
@@ -144,7 +185,8 @@ test('a compaction says how to release the log that is kept for a new machine, o
   await assert.rejects(compact(cluster, 'a'), {
     message: /used version 2 of machine purse yet, .* send the machine a command/,
   });
-  await useMachine({ version });
+  await cluster.run(VERSION_PAUSE_MS);
+  await useMachine();
   await erasesAfterRestart();
 });
 

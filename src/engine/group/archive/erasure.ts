@@ -53,7 +53,7 @@ export class Erasure {
   /** Returns what the retention still keeps, or null. Throws if deleted values have to stay although they are beyond its limits. */
   async trimDeleted(): Promise<RemainingValues | null> {
     const { barrier, keptLog, mover, replicated } = this.#group;
-    // A group without streams needs no majority.
+    // A group without streams needs no majority, if this node has applied its whole log.
     if (this.mayHaveValues) await barrier();
     if (!this.#hasStreams) return null;
     const { features, metadata, settings } = replicated;
