@@ -20,6 +20,7 @@ const PREVIEW_CHARS = 160;
 const NAMES_MAX = 3;
 /** Tables that only help the machines. */
 const HELPERS = ['numbers', 'deleted-stream'];
+const PARTITION = 'consumerPartition';
 /** Members that a renewal changes. */
 const RENEWED = ['table', 'row', 'expiresAtMs'];
 
@@ -30,7 +31,7 @@ function changesIn({ machine, stream, value }: Value): readonly Change[] | null 
   if (changes === undefined) return null;
   const rows = changes.filter(({ table }) => !HELPERS.includes(table));
   // A consumer's writes also save its position.
-  const others = rows.filter(({ table }) => table !== 'consumer');
+  const others = rows.filter(({ table }) => table !== PARTITION);
   return others.length > 0 ? others : rows;
 }
 
@@ -44,9 +45,9 @@ function isAppend({ table, removed, revision }: Change): boolean {
   return table === 'stream' && (removed === true || revision !== undefined);
 }
 
-/** Creating or resetting a consumer also sets `last`. */
-function isSave({ table, removed, last }: Change): boolean {
-  return table === 'consumer' && removed !== true && last === undefined;
+/** Creating or resetting a consumer also sets `startedAt`. */
+function isSave({ table, removed, startedAt, failure }: Change): boolean {
+  return table === PARTITION && removed !== true && startedAt === undefined && failure == null;
 }
 
 /** Returns true for system commands, renewals, saved positions, and values that the Live page writes. */
@@ -95,7 +96,8 @@ export function Preview({ value }: { readonly value: Value }) {
       </>
     );
   }
-  const names = new Set(changes.map(({ row }) => row));
+  // The row of a partition is named after its consumer and its number.
+  const names = new Set(changes.map(({ table, row }) => (table === PARTITION ? row.replace(/\/\d+$/, '') : row)));
   return (
     <>
       <b>{[...names].slice(0, NAMES_MAX).join(', ')}</b>{' '}
@@ -109,8 +111,10 @@ function detailOf(change: Change): string {
   if (isRenewal(change)) return 'renewed';
   if (change.table === 'stream' && !isAppend(change) && 'first' in change)
     return `truncated below revision ${count(Number(change['first']))}`;
-  if (change.table === 'consumer') {
-    const verb = 'streamPrefix' in change || 'machines' in change ? 'created' : isSave(change) ? 'saved' : 'reset';
+  if (change.table === 'consumer') return 'created';
+  if (change.table === PARTITION) {
+    if (change['failure'] != null) return `failed: ${Object(change['failure']).error}`;
+    const verb = isSave(change) ? 'saved' : 'reset';
     return 'instance' in change ? `${verb} at instance ${count(Number(change['instance']))}` : verb;
   }
   const { table: _, row: __, ...members } = change;

@@ -221,6 +221,24 @@ tests:
               summary: Consumer emails in group events is 12m 0s behind.
               action: Check that a process runs it, and read its errors. Run paxmesh consumers --group events to see whether it needs a reset.
 
+  - name: a consumer that keeps failing on one value raises an alert, and one that sets its values aside does not
+    interval: 1m
+    input_series:
+      - { series: 'paxmesh_consumer_failed_attempts{job="p", instance="a", group="events", consumer="emails"}', values: 0 6+1x10 }
+      - { series: 'paxmesh_consumer_failed_attempts{job="p", instance="b", group="events", consumer="emails"}', values: 0 6+1x10 }
+      - { series: 'paxmesh_consumer_failed_attempts{job="p", instance="a", group="events", consumer="balances"}', values: 4x11 }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: PaxmeshConsumerFails
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: PaxmeshConsumerFails
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, group: events, consumer: emails }
+            exp_annotations:
+              summary: Consumer emails in group events has failed 8 times on the same value.
+              action: Run paxmesh consumers --group events to see the value and its error. Deploy a fix, or pass the value with paxmesh consumers skip.
+
   - name: the alerts about streams and consumers also fire for a scraper without a token, which gets no names
     interval: 1m
     input_series:

@@ -112,6 +112,14 @@ groups:
         annotations:
           summary: '{{ with $labels.consumer }}Consumer {{ . }}{{ else }}A consumer{{ end }} in group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.'
           action: Check that a process runs it, and read its errors. Run paxmesh consumers --group {{ $labels.group }} to see whether it needs a reset.
+      - alert: PaxmeshConsumerFails
+        # By default, onFailure takes a value in its fifth attempt, so one that stays there blocks its partition.
+        expr: min by (job, group, consumer) (paxmesh_consumer_failed_attempts) >= 5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ with $labels.consumer }}Consumer {{ . }}{{ else }}A consumer{{ end }} in group {{ $labels.group }} has failed {{ $value }} times on the same value.'
+          action: Run paxmesh consumers --group {{ $labels.group }} to see the value and its error. Deploy a fix, or pass the value with paxmesh consumers skip.
       - alert: PaxmeshTokensRefused
         # A few requests with a mistyped token must not wake anybody.
         expr: >-

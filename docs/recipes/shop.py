@@ -42,7 +42,7 @@ def work():
     # A consumer, which gets each order at least once.
     ask("PUT", "consumers", {"streamPrefix": "orders"}, name="invoices")
     while True:
-        batch = ask("GET", "batches", name="invoices", waitMs=10_000)
+        batch = ask("POST", "batches", name="invoices", waitMs=10_000, limit=1, lendMs=40_000)
         for each in batch["values"]:
             print_invoice(each["value"]["customer"])
         if batch["cursor"] is not None:

@@ -86,6 +86,7 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
     chaos('kept values on Redis', 'values', ['--store', 'redis']),
     chaos('ledger', 'ledger'),
     chaos('ledger in a pool', 'ledger', ['--pool']),
+    chaos('work queue', 'queue'),
     chaos('pool', 'pool', ['--namespaces']),
     chaos('deploys of a pool', 'pool', ['--namespaces', '--only-deploys']),
     chaos('many servers', 'servers', ['--think-ms', '4000']),

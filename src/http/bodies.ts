@@ -14,7 +14,7 @@ declare module 'fastify' {
     receive?: Receive;
   }
   interface FastifyReply {
-    /** Returns a function that counts bytes until this request is over. It returns false when too many are under way. */
+    /** Returns a function that counts bytes until this request is over, or until they're subtracted again. It returns false when too many are under way. */
     byteCounter(): (more: number) => boolean;
   }
 }
@@ -56,7 +56,7 @@ export function receiveBodies(app: FastifyInstance): void {
   });
 }
 
-function isFull(): PaxmeshError {
+export function isFull(): PaxmeshError {
   return new PaxmeshError('overloaded', 'requests and answers in progress use all the memory reserved for them');
 }
 
@@ -191,7 +191,8 @@ function lengthOf(texts: readonly string[]): number {
   return texts.reduce((sum, { length }) => sum + length, 0);
 }
 
-async function* piecesOf(texts: readonly string[], budget: WorkBudget): AsyncGenerator<string> {
+/** Yields the texts in pieces, over several turns if they are long. */
+export async function* piecesOf(texts: readonly string[], budget: WorkBudget): AsyncGenerator<string> {
   for (const text of texts) {
     for (let at = 0; at < text.length; ) {
       while (budget.isOver) await budget.next();

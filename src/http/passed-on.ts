@@ -1,6 +1,7 @@
 // Requests that other nodes (plugins/elsewhere.ts) or other processes of a pool (src/node/pool) have passed on to this one.
 import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
+import type { NodeId } from '../core/ids.js';
 import { notSelf } from '../engine/fleet/group-hosts.js';
 import type { MasterView } from '../engine/views.js';
 import type { TokenRole } from './access.js';
@@ -16,6 +17,8 @@ export interface PassedOn {
   readonly applied: number;
   /** How many nodes have passed it on. */
   readonly hops: number;
+  /** Those of them that can die without the caller, which excludes a node that is embedded in the caller's process. */
+  readonly relays: readonly NodeId[];
   readonly mayWrite: boolean;
 }
 

@@ -36,6 +36,9 @@ export const EXCEPTIONS: Readonly<Record<'key' | 'deadline', Readonly<Record<str
     readMany: 'it only reads',
     takeCheckpoint: 'it commits nothing',
     compact: 'it commits nothing',
+    borrowBatch: 'it commits nothing',
+    renewLoan: 'it commits nothing',
+    returnBatch: 'it commits nothing',
     cancelProposal: 'its path has the key, and a repeat can only get the same answer',
   },
   deadline: {
@@ -51,6 +54,8 @@ const ELAPSED_HEADER = 'paxmesh-elapsed-ms';
 const GRACE_MS = 200;
 /** Parameters that can differ between the attempts of a request. */
 const PER_ATTEMPT: ReadonlySet<string> = new Set(['timeoutMs', 'waitMs', 'route', 'gid']);
+/** The paths below a group that commit nothing, whatever the method. */
+const NO_COMMIT = /^(reads$|batches(\/|$))/;
 
 interface TimeQuery {
   readonly timeoutMs?: Millis | undefined;
@@ -189,7 +194,7 @@ export class PassedDeadline {
 
 /** Returns whether a request can change something, for a node or a process that passes it on. */
 export function isWrite(raw: IncomingMessage): boolean {
-  return raw.method !== 'GET' && raw.method !== 'HEAD' && groupPathOf(raw).rest !== 'reads';
+  return raw.method !== 'GET' && raw.method !== 'HEAD' && !NO_COMMIT.test(groupPathOf(raw).rest);
 }
 
 /** Splits a path below a group. The rest can look like such a path again, because the name of a key can contain slashes. */

@@ -6,7 +6,7 @@ import { pause } from '../cluster/node-process.js';
 
 const [urls = '', group = '', seed] = process.argv.slice(2);
 const random = new Random(Number(seed));
-await runConsumers(new Paxmesh({ urls, group, timeoutMs: 4000 }), random, (name, { fence }) => {
-  process.send?.({ name, fence });
+await runConsumers(new Paxmesh({ urls, group, timeoutMs: 4000 }), random, () => {
+  process.send?.('batch');
   return pause(10 + random.below(20));
 });

@@ -6,8 +6,9 @@ import { ledger } from './ledger.js';
 import { life } from './life/life.js';
 import { servers } from './many-servers.js';
 import { pool } from './pool.js';
+import { queue } from './queue.js';
 import type { Scenario } from './scenario.js';
 
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
-  Object.entries({ app, values, ledger, pool, servers, full, memory, life }),
+  Object.entries({ app, values, ledger, queue, pool, servers, full, memory, life }),
 );

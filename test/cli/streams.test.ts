@@ -43,6 +43,41 @@ test('consumers are listed with their lag, and can be reset and deleted', async 
   assert.equal((await run('consumers --json')).match(/^{"name"/gm)?.length, 151);
 });
 
+test('a failing value is shown with its error, and only one that has failed alone can be skipped', async () => {
+  const { url, run } = await startNode();
+  await send(url, 'PUT', '/consumers/balances', { streamPrefix: 'account/', partitions: 2 });
+  // Ada is in partition 0, and Dan in partition 1.
+  for (const line of ['ada 19.99', 'ada 1', 'dan 12345678901234567890']) await run(`streams append account/${line}`);
+  const fail = async (partition: number): Promise<void> => {
+    const { cursor } = JSON.parse(await send(url, 'GET', `/batches/balances?partition=${partition}`));
+    await send(url, 'PATCH', '/consumers/balances', { cursor, error: 'not a whole\nnumber' });
+  };
+  await assert.rejects(run('consumers skip balances'), /balances has no failing value/);
+  await fail(0);
+  assert.match(await run('consumers'), /^partition 0 of balances fails in 2 values from revision 1 of account\/ada$/m);
+  await assert.rejects(run('consumers skip balances'), /has not found out yet which of 2 values fails/);
+  for (const partition of [0, 0, 1]) await fail(partition);
+  const lines = (await run('consumers')).replace(/\d+ m?s/g, 'TIME').split('\n');
+  assert.match(lines[1] ?? '', /^balances +streams account\/\* +TIME +FAILING$/);
+  assert.deepEqual(lines.slice(2, 7), [
+    '',
+    'partition 0 of balances fails at revision 1 of account/ada',
+    '  value     19.99',
+    '  error     not a whole\\x0anumber',
+    '  attempts  2, the last one TIME ago',
+  ]);
+  await assert.rejects(run('consumers skip balances'), /failing in the partitions 0, 1; choose one with --partition/);
+  assert.match(await run('consumers skip balances --partition 1 --json'), /^{.*"value":12345678901234567890}\n$/);
+  assert.match(await run('consumers skip balances'), /^balances has skipped revision 1 of account\/ada:\n{.*19.99}\n$/);
+  const { values } = JSON.parse(await send(url, 'GET', '/batches/balances'));
+  assert.deepEqual([values.length, values[0].revision], [1, 2]);
+  assert.match(
+    await run('consumers reset balances --from earliest --partition 1'),
+    /^partition 1 of balances continues/,
+  );
+  assert.equal(JSON.parse(await send(url, 'GET', '/batches/balances?partition=0')).values.length, 1);
+});
+
 test('a stream can be truncated, and can expire', async () => {
   const { url, run } = await startNode();
   for (const value of [1, 2]) await send(url, 'POST', '/streams/cart', value);
@@ -66,6 +101,7 @@ test('a missing option, or one for another action, is refused', async () => {
   for (const [line, message] of Object.entries({
     'streams delete cart --from 2': /--from is only for streams read/,
     'consumers --from now': /--from is only for consumers reset/,
+    'consumers skip balances --partition x': /--partition must be a whole number/,
     'consumers reset balances': /needs --from/,
   })) {
     const { status, stderr } = await paxmesh([...line.split(' '), '--url', 'http://127.0.0.1:9']);

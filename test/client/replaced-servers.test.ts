@@ -1,6 +1,7 @@
 // A client that only follows keeps up when all servers are replaced, and asks for the members sparingly.
 import assert from 'node:assert/strict';
 import { Connection } from '../../packages/client/src/connection.js';
+import { Drain } from '../../packages/client/src/drain.js';
 import { follow as followLog } from '../../packages/client/src/follow.js';
 import { httpFetch } from '../../packages/client/src/http-fetch.js';
 import { Paxmesh } from '../../packages/client/src/index.js';
@@ -86,7 +87,7 @@ async function counted(cluster: Cluster, count: number, findsMembers = true) {
     return send(url, init);
   };
   const nodes = new Nodes({ urls: cluster.urls, group: 'main', token: undefined, fetch, findsMembers });
-  const connection = new Connection(nodes, 15_000);
+  const connection = new Connection(nodes, 15_000, new Drain());
   const read = async () => {
     for await (const _ of followLog(connection));
   };

@@ -337,7 +337,6 @@ export class Events {
       const options = {
         streamPrefix,
         batchSize: Math.min(size, 1000),
-        ttlMs: 1500,
         signal,
         onError: throwUnlessOutage,
       };

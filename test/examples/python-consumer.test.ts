@@ -5,11 +5,12 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import type { ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { watched } from '../children.js';
+import { paxmesh as cli } from '../cluster/command.js';
 import { cleanEnvironment, eventually } from '../cluster/node-process.js';
 import { host } from '../embed/hosts.js';
 import { exceedRetention, send } from '../main-group.js';
@@ -23,30 +24,60 @@ async function kill(copy: ChildProcess): Promise<void> {
   await once(copy, 'exit');
 }
 
-test('two copies count each value once through kill -9, and stop when values were trimmed', async () => {
+test('copies share the batches, count each value once through kill -9, isolate a bad value, and stop when values were trimmed', async () => {
   const app = await host({}, { forceCloseConnections: true });
   const url = await app.listen({ port: 0, host: '127.0.0.1' });
   await app.paxmesh.whenReady();
-  let staleCursors = 0;
-  subscribe('http.server.response.finish', (message) => {
-    if ((message as { readonly response: ServerResponse }).response.statusCode === 412) staleCursors++;
-  });
   const env = cleanEnvironment({ PAXMESH_URL: `http://127.0.0.1:9,${url}` });
   const start = () => watched(spawn(PYTHON, [PROGRAM], { env, stdio: 'ignore' }));
   const deposit = (name: string, amount: number) => send(url, 'POST', `/streams/account/${name}`, { amount });
+  const consumer = app.paxmesh.consumer('balances');
+  /** The connections on which batches were saved. Each copy has one. */
+  const savers = new Set<unknown>();
+  let onLoan = (_response: ServerResponse): void => undefined;
+  subscribe('http.server.request.start', (message) => {
+    const { request, response } = message as { readonly request: IncomingMessage; readonly response: ServerResponse };
+    if (request.url?.endsWith('/kv')) savers.add(request.socket);
+    if (request.url?.includes('/batches/')) onLoan(response);
+  });
   await deposit('bob', 50);
-  let total = 0;
+  let total = 1;
+  await deposit('ada', 1);
+
+  // This copy is frozen before its request is answered, and killed when it has the loan.
+  const doomed = start();
+  await new Promise((answered) => {
+    onLoan = (response) => {
+      doomed.kill('SIGSTOP');
+      response.once('finish', answered);
+    };
+  });
+  onLoan = () => undefined;
+  await kill(doomed);
+  await eventually('its death counts', async () =>
+    /not saved within/.test(`${(await consumer.status()).failures[0]?.error}`),
+  );
+
   let older = start();
-  for (let round = 0; round < 4; round++) {
+  for (let round = 0; round < 2; round++) {
     const newer = start();
-    staleCursors = 0;
-    await eventually('both copies compete for batches', async () => {
+    savers.clear();
+    await eventually('both copies save batches', async () => {
       for (let count = 0; count < 20; count++, total++) await deposit('ada', 1);
-      return staleCursors > 3;
+      return savers.size > 1;
     });
     await kill(older);
     older = newer;
   }
+  await Promise.all([deposit('eve', 3), deposit('dan', 19.99)]);
+  await eventually('the bad value is isolated', async () => {
+    const [failure] = (await consumer.status()).failures;
+    return failure?.stream === 'account/dan' && failure.attempts > 0 && failure.error.includes('balance/account/dan');
+  });
+  await eventually(
+    'it is skipped',
+    async () => (await cli(['consumers', 'skip', 'balances', '--url', url])).status === 0,
+  );
   await send(url, 'DELETE', '/streams/account/bob');
   await deposit('bob', 7);
   await eventually(
@@ -54,8 +85,10 @@ test('two copies count each value once through kill -9, and stop when values wer
     async () => JSON.parse(await send(url, 'GET', '/consumers/balances')).lagMs === 0,
   );
   await kill(older);
-  const balances = await Promise.all(['ada', 'bob'].map((name) => send(url, 'GET', `/kv/balance/account/${name}`)));
-  assert.deepEqual(balances.map(Number), [total, 7]);
+  const balances = await Promise.all(
+    ['ada', 'bob', 'eve'].map((name) => send(url, 'GET', `/kv/balance/account/${name}`)),
+  );
+  assert.deepEqual(balances.map(Number), [total, 7, 3]);
 
   await deposit('ada', 1);
   await exceedRetention(url, { keepStreams: false });

@@ -114,7 +114,7 @@ describe('the mesh plugin', () => {
       assert.deepEqual(await answerTo(url, path, UPGRADE), [101, '']);
       await isForbidden(path, { [HOPS_HEADER]: '1' });
       app.server.once('connection', (tunnel) =>
-        passedOn.set(tunnel, { caller: null, applied: 0, hops: 1, mayWrite: false }),
+        passedOn.set(tunnel, { caller: null, applied: 0, hops: 1, relays: [], mayWrite: false }),
       );
       await isForbidden(path);
     }

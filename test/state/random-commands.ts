@@ -19,7 +19,11 @@ export function randomContent(random: Random, lastInstance: number): Content {
   const stream = () => pick('s/a', 's/b', 't');
   const append = () => ({ stream: stream(), value: value(), ...ttl() });
   const consumer = () => pick('c', 'd');
-  const save = () => ({ name: consumer(), cursor: `${Math.max(lastInstance, 0)}:0:0:${etag()}` });
+  const save = () => ({
+    name: consumer(),
+    cursor: `${Math.max(lastInstance, 0)}:0:0:${random.below(2)}:${1 + random.below(3)}:${etag()}`,
+  });
+  const failure = { error: 'no', isOneTransaction: false, divide: false, instanceId: 1, index: 0 };
   const operation = () =>
     pick<() => Order>(
       () => ({ put: put() }),
@@ -68,9 +72,14 @@ export function randomContent(random: Random, lastInstance: number): Content {
       () => ({ op: 'truncate', stream: stream(), before: 1 + random.below(4), instance: Math.max(lastInstance, 0) }),
     ],
     consumer: [
-      () => ({ op: 'create', name: consumer(), ...pick<Order>({ streamPrefix: 's/' }, { machines: 'log' }) }),
+      () => ({
+        op: 'create',
+        name: consumer(),
+        ...pick<Order>({ streamPrefix: 's/', partitionCount: 2 }, { machines: 'log' }),
+      }),
       () => ({ op: 'save', ...save() }),
-      () => ({ op: 'reset', name: consumer(), ...maybe('instance', 0) }),
+      () => ({ op: 'fail', ...save(), ...failure, cause: pick('error', 'vanished') }),
+      () => ({ op: 'reset', name: consumer(), ...maybe('partition', 1), ...maybe('instance', 0) }),
       () => ({ op: 'resume', name: consumer(), instance: random.below(50), startedAt: Math.max(lastInstance, 0) }),
       () => ({ op: 'delete', name: consumer() }),
     ],

@@ -1,9 +1,16 @@
-import type { ConsumerStatus } from '@paxmesh/client';
-import { count, duration } from '../format.js';
+import type { ConsumerFailure, ConsumerStatus } from '@paxmesh/client';
+import { nameOfValues, withoutValues } from '@paxmesh/client/failing-value.js';
+import { hrefOfStream } from '../address.js';
+import { age, count, duration } from '../format.js';
+import { type Value, ValueText } from '../log-values.js';
+import { usePolled } from '../polled.js';
+import { get, inGroup } from '../server.js';
 import { NamedTable } from './named-table.js';
 
 /** A busy consumer is always slightly behind, so a shorter lag counts as healthy. */
 const LATE_MS = 60_000;
+/** A failing value doesn't change, so it's only read again in case the first read has failed. */
+const VALUE_EVERY_MS = 30_000;
 
 export function Consumers() {
   const empty = (
@@ -22,16 +29,18 @@ export function Consumers() {
 }
 
 function Row({ item }: { readonly item: ConsumerStatus }) {
-  const { name, streamPrefix, machines, next, lagMs, isTrimmed } = item;
+  const { name, streamPrefix, machines, partitions, next, lagMs, isTrimmed, failures } = item;
+  const health = isTrimmed || failures.length > 0 ? 'bad' : lagMs < LATE_MS ? 'good' : 'fair';
   return (
     <>
       <tr>
         <th scope="row" title={name}>
-          <i class={`dot ${isTrimmed ? 'bad' : lagMs < LATE_MS ? 'good' : 'fair'}`} /> {name}
+          <i class={`dot ${health}`} /> {name}
         </th>
         <td>
           <span class="muted wide">{machines === null ? 'streams' : 'machines'}</span>{' '}
           <code>{machines?.join(', ') ?? `${streamPrefix}*`}</code>
+          {partitions > 1 && <span class="muted wide"> in {partitions} partitions</span>}
         </td>
         <td class="number wide muted">{count(next)}</td>
         <td class="number">{lagMs === 0 ? <span class="muted">up to date</span> : duration(lagMs)}</td>
@@ -44,6 +53,61 @@ function Row({ item }: { readonly item: ConsumerStatus }) {
           </td>
         </tr>
       )}
+      {failures.map((failure) => (
+        <FailureRow key={failure.partition} consumer={item} failure={failure} />
+      ))}
+    </>
+  );
+}
+
+interface FailureProps {
+  readonly consumer: ConsumerStatus;
+  readonly failure: ConsumerFailure;
+}
+
+function FailureRow({ consumer, failure }: FailureProps) {
+  const { partition, attempts, size, stream, error, time } = failure;
+  const values = nameOfValues(failure);
+  const ago = `${age(Math.max(0, Date.now() - Date.parse(time)))} ago`;
+  return (
+    <tr class="details">
+      <td colspan={3}>
+        <p>
+          <span class="error">{consumer.partitions === 1 ? 'Fails' : `Partition ${partition} fails`}</span>{' '}
+          {size === 1 ? 'at' : 'in'} {stream === null ? values : <a href={hrefOfStream(stream)}>{values}</a>}
+        </p>
+        <dl class="failure">
+          {size === 1 && !consumer.isTrimmed && <FailingValue key={values} consumer={consumer} failure={failure} />}
+          <dt>Error</dt>
+          <dd>{withoutValues(error, failure)}</dd>
+          <dt>Attempts</dt>
+          <dd>
+            {attempts === 0 ? `none alone so far; a batch failed ${ago}` : `${count(attempts)}, the last one ${ago}`}
+          </dd>
+        </dl>
+        {size === 1 && (
+          <p class="muted">
+            Deploy a fix, or pass the value with <code>paxmesh consumers skip</code>.
+          </p>
+        )}
+      </td>
+    </tr>
+  );
+}
+
+function FailingValue({ consumer: { name }, failure: { partition, instanceId, revision } }: FailureProps) {
+  const query = new URLSearchParams({ name, partition: String(partition), limit: '1', read: 'local' });
+  const read = () =>
+    get<{ readonly values: readonly (Value & { instanceId: number })[] }>(inGroup(`/batches?${query}`));
+  const [value] = usePolled(VALUE_EVERY_MS, read).value.value?.values ?? [];
+  // The consumer might have moved on since its status was read.
+  if (value?.instanceId !== instanceId || (value.revision ?? null) !== revision) return null;
+  return (
+    <>
+      <dt>Value</dt>
+      <dd>
+        <ValueText value={value} />
+      </dd>
     </>
   );
 }

@@ -39,6 +39,7 @@ export class CallQueue<Sent, Result extends object> {
   /** How many calls share a request at the moment. */
   #share: number;
   #isFlushDue = false;
+  readonly #holds = new Set<object>();
   /** For each `inOrderOf`, the calls that were sent and haven't ended, oldest first. */
   readonly #unanswered = new Map<string, Set<Call<Sent, Result>>>();
 
@@ -55,6 +56,19 @@ export class CallQueue<Sent, Result extends object> {
     if (this.#calls.length - this.#next === 1) this.#flushSoon();
   }
 
+  get isHeld(): boolean {
+    return this.#holds.size > 0;
+  }
+
+  /** Sends nothing until the returned function is called, which can be done more than once. */
+  hold(): () => void {
+    const hold = {};
+    this.#holds.add(hold);
+    return () => {
+      if (this.#holds.delete(hold)) this.#flushSoon();
+    };
+  }
+
   /** Waits for the other calls of this turn of the event loop. Tests replace queueMicrotask, but not promises. */
   #flushSoon(): void {
     if (this.#isFlushDue) return;
@@ -66,7 +80,7 @@ export class CallQueue<Sent, Result extends object> {
   }
 
   #flush(): void {
-    while (this.#requests < this.#limits.requestsMax) {
+    while (this.#requests < this.#limits.requestsMax && !this.isHeld) {
       const taken = this.#take();
       if (taken.length === 0) return;
       for (const call of taken) call.checkHistory();

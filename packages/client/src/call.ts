@@ -189,7 +189,7 @@ export class Call<Sent, Result extends object> {
   /** Called at `lateAt`. */
   timeOut(): void {
     const reason =
-      this.#uncertain > 0 ? 'no node answered in time' : 'too many calls are already running to send this one in time';
+      this.#uncertain > 0 ? 'no node answered in time' : 'earlier calls have kept this one from being sent in time';
     this.#fail(this.#lastError ?? new PaxmeshError('unreachable', reason));
   }
 

@@ -1,7 +1,7 @@
 // The nodes of a cluster. Requests go to the group's master if the client knows it, because another node would have to
 // forward them, and to the next node if one cannot serve them. If no node from the options answers, the client tries
 // the other members.
-import { isAboutNode, isForeign, isOutage, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
+import { isAboutNode, isForeign, isOutage, isPassing, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
 import { type Answer, exchange, type Fetch, jsonIn, type Line, stream } from './exchange.js';
 import { MemberList } from './member-list.js';
 import { encodeName } from './options.js';
@@ -16,6 +16,10 @@ export interface Request {
   readonly body?: string | Uint8Array | undefined;
   /** How long the node may wait before it answers. */
   readonly waitMs?: number | undefined;
+  /** For a stream that the node ends by itself, unlike a feed: how long it can be silent. */
+  readonly silenceMs?: number;
+  /** It must not wait for other requests of this client. */
+  readonly isUrgent?: boolean;
   /** The path takes no `timeoutMs`. */
   readonly isUntimed?: boolean;
   /** The path already contains the query and the `gid`. */
@@ -245,7 +249,7 @@ export class Nodes {
   async *stream(request: Request): AsyncGenerator<Uint8Array, void> {
     for (let attempts = 1; ; attempts++) {
       try {
-        return yield* this.#streamFromOne(request);
+        return yield* this.streamFromOne(request);
       } catch (error) {
         const isRenewed = newHistory(error) !== null && request.query?.['gid'] === undefined && !request.isWhole;
         if (!(isAboutNode(error) || isRenewed) || attempts > this.count) throw error;
@@ -254,14 +258,15 @@ export class Nodes {
     }
   }
 
-  async *#streamFromOne(request: Request): AsyncGenerator<Uint8Array, void> {
-    const { method, headers, signal, waitMs = 0 } = request;
+  /** Like `stream`, but only asks the current node. */
+  async *streamFromOne(request: Request): AsyncGenerator<Uint8Array, void> {
+    const { method, headers, signal, waitMs = 0, silenceMs } = request;
     const index = this.#current;
     const gid = this.#gid;
     const url = this.#url(index, request);
     const accepting = this.#headers({ ...headers, accept: 'text/event-stream' });
     const opened = (answered: Answer['headers']): void => this.#answered(index, answered);
-    const sent = { url, method, headers: accepting, timeoutMs: SILENCE_MS + waitMs, signal, opened };
+    const sent = { url, method, headers: accepting, timeoutMs: silenceMs ?? SILENCE_MS + waitMs, signal, opened };
     const endWait = this.#members?.keepCurrent(signal);
     let isCut = true;
     try {
@@ -270,9 +275,10 @@ export class Nodes {
         yield chunk;
         isCut = true;
       }
+      isCut &&= silenceMs === undefined;
     } catch (error) {
       this.#failed(index, gid, error);
-      isCut &&= newHistory(error) === null;
+      isCut &&= newHistory(error) === null && (silenceMs === undefined || isPassing(error) || isAboutNode(error));
       throw error;
     } finally {
       endWait?.();

@@ -69,7 +69,10 @@ export interface Requests {
   read(line: ReadLine, options: ReadOptions): Promise<ReadAnswer>;
   /** For reads, and for writes that are safe to repeat without a key. */
   send(request: Request, options?: CallOptions): Promise<Answer>;
-  readonly nodes: Pick<Nodes, 'count' | 'gid' | 'hasAnswered' | 'instance' | 'membersChanged' | 'stream'>;
+  readonly nodes: Pick<
+    Nodes,
+    'count' | 'exchange' | 'gid' | 'hasAnswered' | 'instance' | 'membersChanged' | 'stream' | 'streamFromOne'
+  >;
   readonly renewals: Renewals;
   /** Fires when the client is closed. Everything that waits or repeats calls must then stop. */
   readonly closing: AbortSignal;

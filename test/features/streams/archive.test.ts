@@ -2,8 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { streamsIn } from '../../../src/engine/group/archive/pieces.js';
-import { nextBatch } from '../../../src/features/consumers/batches.js';
-import { cursorOf } from '../../../src/features/consumers/consumers.js';
 import { statusOf } from '../../../src/features/consumers/status.js';
 import { packPage, packPiece } from '../../../src/state/format/stream-page.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
@@ -16,6 +14,7 @@ import {
   addGarbage,
   append,
   archiveOf,
+  batchFor,
   consume,
   consumerOf,
   createConsumer,
@@ -23,6 +22,7 @@ import {
   instanceIn,
   load,
   MEGABYTE,
+  partitionOf,
   remove,
   resume,
   retain,
@@ -178,10 +178,10 @@ test('a reset from next neither discards a running batch, nor undoes a reset tha
   const cluster = await started();
   const lines = await append(cluster, 's', 3);
   await createConsumer(cluster, 'c');
-  const running = consumerOf(cluster, 'c');
-  const { next } = await cluster.result(nextBatch(running, 2, cluster.group('a')));
+  const running = partitionOf(cluster, 'c');
+  const { cursor } = await batchFor(cluster, running, 2);
   await resume(cluster, 'c');
-  await send(cluster, 'consumer', { op: 'save', name: 'c', cursor: cursorOf(running, next) });
+  await send(cluster, 'consumer', { op: 'save', name: 'c', cursor });
   assert.deepEqual(await consume(cluster, 'c'), lines.slice(2));
   const late = await resume(cluster, 'c');
   await send(cluster, 'consumer', { op: 'reset', name: 'c', instance: 0 });
@@ -209,12 +209,12 @@ test('a reset from next passes a beginning of the log that was trimmed', async (
 
 test('saving a running batch does not undo a reset from next', async () => {
   const cluster = await withExpiringBacklog(3);
-  const running = consumerOf(cluster, 'c');
-  const { next } = await cluster.result(nextBatch(running, 1, cluster.group('a')));
+  const running = partitionOf(cluster, 'c');
+  const { cursor } = await batchFor(cluster, running, 1);
   await addGarbage(cluster);
   const recent = await append(cluster, 'recent');
   await resume(cluster, 'c');
-  await send(cluster, 'consumer', { op: 'save', name: 'c', cursor: cursorOf(running, next) });
+  await send(cluster, 'consumer', { op: 'save', name: 'c', cursor });
   assert.deepEqual(await consume(cluster, 'c'), recent);
 });
 
@@ -226,7 +226,7 @@ test('a reset from next also passes what only another node has trimmed', async (
   const { firstKept } = cluster.group('b').log;
   assert.ok(cluster.group('a').log.firstKept < firstKept);
   await resume(cluster, 'c');
-  assert.equal(consumerOf(cluster, 'c').instance, firstKept);
+  assert.equal(partitionOf(cluster, 'c').instance, firstKept);
 });
 
 test('a batch that a move and a reset overtake is empty, instead of lacking the dropped values', async () => {
@@ -234,11 +234,11 @@ test('a batch that a move and a reset overtake is empty, instead of lacking the 
   await append(cluster, 'kept');
   await append(cluster, 'gone');
   await createConsumer(cluster, 'c');
-  const before = consumerOf(cluster, 'c');
+  const before = partitionOf(cluster, 'c');
   await remove(cluster, 'gone');
   await addGarbage(cluster);
   await send(cluster, 'consumer', { op: 'reset', name: 'c' });
-  assert.deepEqual((await cluster.result(nextBatch(before, 10, cluster.group('a')))).values, []);
+  assert.deepEqual((await batchFor(cluster, before, 10)).values, []);
 });
 
 test('a batch that was read before a move can be saved, but one that the move overtakes fails', async () => {
@@ -246,12 +246,12 @@ test('a batch that was read before a move can be saved, but one that the move ov
   await append(cluster, 'kept');
   await append(cluster, 'gone');
   for (const name of ['early', 'late']) await createConsumer(cluster, name);
-  const [early, late] = [consumerOf(cluster, 'early'), consumerOf(cluster, 'late')];
-  const { next } = await cluster.result(nextBatch(early, 10, cluster.group('a')));
+  const [early, late] = [partitionOf(cluster, 'early'), partitionOf(cluster, 'late')];
+  const { cursor } = await batchFor(cluster, early, 10);
   const mark = await remove(cluster, 'gone');
   await addGarbage(cluster);
-  await assert.rejects(cluster.result(nextBatch(late, 10, cluster.group('a'))), TRIMMED);
-  await send(cluster, 'consumer', { op: 'save', name: 'early', cursor: cursorOf(early, next) });
+  await assert.rejects(batchFor(cluster, late, 10), TRIMMED);
+  await send(cluster, 'consumer', { op: 'save', name: 'early', cursor });
   assert.deepEqual(await consume(cluster, 'early'), [`${mark.instanceId} gone 2`]);
 });
 
@@ -283,7 +283,7 @@ test('a move drops what has died since it was prepared, and tells a consumer tha
   const { proposals } = cluster.group('a');
   await assert.rejects(cluster.result(proposals.submit(move)), { code: 'forbidden' });
   await cluster.result(proposals.submitEach([create, move], { isSystem: true }));
-  assert.equal(consumerOf(cluster, 'c').startedAt, archiveOf(cluster).changedAt);
+  assert.equal(partitionOf(cluster, 'c').startedAt, archiveOf(cluster).changedAt);
   assert.ok(archiveOf(cluster).bytes < page.length);
   await assert.rejects(consume(cluster, 'c'), TRIMMED);
 });

@@ -1,7 +1,8 @@
 // Simulated clusters whose streams are older than the retention, and the ways to read those streams.
 import type { InstanceId, NodeId } from '../../../src/core/ids.js';
 import { nextBatch } from '../../../src/features/consumers/batches.js';
-import { type Consumer, cursorOf, hasWork } from '../../../src/features/consumers/consumers.js';
+import { type Consumer, cursorOf, hasWork, type Partition } from '../../../src/features/consumers/partition.js';
+import { SharedPages } from '../../../src/features/consumers/shared-pages.js';
 import { findStart, resumeCommandOf } from '../../../src/features/consumers/start.js';
 import { pageOf, startOf } from '../../../src/features/streams/reading.js';
 import type { Stream } from '../../../src/features/streams/streams.js';
@@ -117,6 +118,18 @@ export function consumerOf(cluster: Cluster, name: string, node = 'a'): Consumer
   return cluster.group(node).machines.present('consumer', name) as Consumer;
 }
 
+/** Returns the only partition of a consumer. */
+export function partitionOf(cluster: Cluster, name: string): Partition {
+  return consumerOf(cluster, name).partitions[0] as Partition;
+}
+
+/** Returns the values of a batch, and the cursor that saves it. */
+export async function batchFor(cluster: Cluster, partition: Partition, limit: number) {
+  const source = { group: cluster.group('a'), pages: new SharedPages(0) };
+  const { values, next } = await cluster.result(nextBatch(partition, { limit, transactionLimit: limit }, source));
+  return { values, cursor: cursorOf(partition, next, values.length) };
+}
+
 /** Resets a consumer from `next`, and returns that command. */
 export async function resume(cluster: Cluster, name: string): Promise<object> {
   const command = await cluster.result(
@@ -129,11 +142,9 @@ export async function resume(cluster: Cluster, name: string): Promise<object> {
 /** Reads and saves batches until the consumer has handled this many values, or all. */
 export async function consume(cluster: Cluster, name: string, count = Infinity): Promise<string[]> {
   const lines: string[] = [];
-  for (let row = consumerOf(cluster, name); hasWork(row) && lines.length < count; row = consumerOf(cluster, name)) {
-    const { values, next } = await cluster.result(
-      nextBatch(row, Math.min(count - lines.length, 50), cluster.group('a')),
-    );
-    await send(cluster, 'consumer', { op: 'save', name, cursor: cursorOf(row, next) });
+  for (let row = partitionOf(cluster, name); hasWork(row) && lines.length < count; row = partitionOf(cluster, name)) {
+    const { values, cursor } = await batchFor(cluster, row, Math.min(count - lines.length, 50));
+    await send(cluster, 'consumer', { op: 'save', name, cursor });
     lines.push(
       ...values.map((json) => JSON.parse(json)).map((each) => `${each.instanceId} ${each.stream} ${each.revision}`),
     );

@@ -42,6 +42,6 @@ test("a consumer's batch only fetches one value more than it returns", async (t)
     last: log.applied,
     startedAt: 0,
   };
-  const { values } = await cluster.result(batchOf(backlog, 35, log));
+  const { values } = await cluster.result(batchOf(backlog, { limit: 35, transactionLimit: 35 }, log));
   assert.deepEqual([values.length, await fetched()], [35, 36]);
 });

@@ -37,6 +37,16 @@ async function withConsumer(site: Site): Promise<undefined> {
   await call(site, `PUT ${CONSUMER}`, { streamPrefix: 'account/' });
 }
 
+/** Returns a consumer whose only batch is lent with this id. */
+async function withLoan(site: Site): Promise<Variant> {
+  const parameters = { name: 'lent', loan: 'a-random-id' };
+  await call(site, 'DELETE G/consumers/lent', undefined, 'key-not-found');
+  await call(site, 'PUT G/consumers/lent', { streamPrefix: 'lent' });
+  await call(site, 'POST G/streams/lent', 1);
+  await call(site, `POST G/batches/lent?loan=${parameters.loan}`);
+  return { parameters };
+}
+
 /** Returns the fence of the holder. */
 export async function holdLock(site: Site): Promise<number> {
   return (await call(site, 'PUT G/locks/printer', { owner: 'bob', ttlMs }, 'lock-held')).json.fence;
@@ -89,6 +99,9 @@ const PREPARATIONS: Readonly<Record<string, Preparation>> = {
   createConsumer: async (site) => void (await call(site, `DELETE ${CONSUMER}`, undefined, 'key-not-found')),
   moveConsumer: async (site) => (await withConsumer(site)) ?? { body: { from: 'earliest' } },
   deleteConsumer: withConsumer,
+  borrowBatch: withConsumer,
+  renewLoan: withLoan,
+  returnBatch: withLoan,
   deleteKey: async (site) => void (await call(site, 'PUT G/kv/stock/pear', 1)),
   addToKey: async (site) => {
     await call(site, 'PUT G/kv/stock/pear', 1);

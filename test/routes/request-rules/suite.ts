@@ -142,6 +142,7 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
       listInstances: { from: later },
       getProposal: { key: 'waiting' },
       getBatch: { name: 'waiting' },
+      borrowBatch: { name: 'waiting' },
       getConsumer: { name: 'idle', reached: later },
     };
     const ways: readonly (readonly [string, (operation: Operation) => Variant['parameters']])[] = [
@@ -196,6 +197,7 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
 
   test('a feed or a watch gets nothing after its token was removed', async (site) => {
     const token = await newToken(site, 'leaving');
+    await prepare(site, named('borrowBatch'));
     const streams = await Promise.all(PROTECTED.filter(isStream).map((each) => follow(site, each, token)));
     await call(site, 'DELETE /v1/tokens?name=leaving');
     await writeEverywhere(site, SECRET);

@@ -15,7 +15,12 @@ export type StreamOrder = { readonly stream: string } & (
 );
 
 export type ConsumerOrder = { readonly name: string } & (
-  | { readonly op: 'create'; readonly streamPrefix: string; readonly instance: InstanceId }
+  | {
+      readonly op: 'create';
+      readonly streamPrefix: string;
+      readonly partitionCount: number;
+      readonly instance: InstanceId;
+    }
   | { readonly op: 'reset'; readonly instance: InstanceId }
   | { readonly op: 'resume'; readonly instance: InstanceId; readonly startedAt: InstanceId }
   | { readonly op: 'save'; readonly cursor: string }
@@ -85,7 +90,7 @@ export class StreamsModel {
   readonly orders = new Map<number, StreamOrder | ConsumerOrder>();
   /** In the order of the log. */
   readonly values: ModelValue[] = [];
-  /** By the ETag of a consumer's row. */
+  /** By the number of a consumer's partition and its ETag, with a colon between them. */
   readonly positions = new Map<string, ConsumerStart>();
   readonly counts = {
     moves: 0,
@@ -104,7 +109,8 @@ export class StreamsModel {
   holderOf: (value: ModelValue) => NodeId | null = () => null;
   readonly #where: string;
   readonly #streams = new Map<string, Stream>();
-  readonly #etags = new Map<string, string>();
+  /** The key in `positions` of each partition of each consumer. */
+  readonly #partitions = new Map<string, string[]>();
   readonly #dropped = new Set<ModelValue>();
   #retention = { keepInstances: Number.POSITIVE_INFINITY, keepStreams: true };
   /** Earlier values have expired while `keepStreams` was off. Earlier marks can go, too, if no live value comes before them. */
@@ -206,25 +212,32 @@ export class StreamsModel {
   }
 
   #applyToConsumer(order: ConsumerOrder, { instance: now, index }: Moment): Effect {
-    const etag = this.#etags.get(order.name);
-    const former = this.positions.get(etag ?? '');
-    if (order.op === 'create' && former !== undefined) return DONE;
-    if (order.op !== 'create' && former === undefined) return refused('key-not-found');
-    let next = { instance: 0, place: 0, startedAt: now, movedBefore: this.movedBefore, resumedAt: -1, resumedTo: 0 };
-    if (order.op === 'resume') {
-      const resumedTo = Math.max(former?.resumedTo ?? 0, Math.min(order.instance, now));
-      if (former?.startedAt === order.startedAt)
-        this.positions.set(etag ?? '', { ...former, resumedAt: now, resumedTo });
-      return DONE;
+    if (order.op === 'create') {
+      if (this.#partitions.has(order.name)) return DONE;
+      this.#partitions.set(order.name, Array(order.partitionCount).fill(''));
     }
-    if (order.op === 'save') {
-      const [instance, place, , basis] = order.cursor.split(':');
-      if (basis !== etag) return refused('precondition-failed');
-      next = { ...next, ...former, instance: Number(instance), place: Number(place) };
-      if (next.instance < next.resumedTo) next = { ...next, instance: next.resumedTo, place: 0 };
-    } else next.instance = Math.min(order.instance, now);
-    this.#etags.set(order.name, `${now}.${index}`);
-    this.positions.set(`${now}.${index}`, next);
+    const keys = this.#partitions.get(order.name);
+    if (keys === undefined) return refused('key-not-found');
+    const move = (partition: number, next: ConsumerStart): void => {
+      keys[partition] = `${partition}:${now}.${index}`;
+      this.positions.set(`${partition}:${now}.${index}`, next);
+    };
+    for (const [partition, key] of keys.entries()) {
+      const former = this.positions.get(key) as ConsumerStart;
+      if (order.op === 'resume') {
+        const resumedTo = Math.max(former.resumedTo, Math.min(order.instance, now));
+        if (former.startedAt === order.startedAt) this.positions.set(key, { ...former, resumedAt: now, resumedTo });
+      } else if (order.op === 'save') {
+        const [instance, place, , number, , etag] = order.cursor.split(':');
+        if (Number(number) !== partition) continue;
+        if (key !== `${partition}:${etag}`) return refused('precondition-failed');
+        const saved = { ...former, instance: Number(instance), place: Number(place) };
+        move(partition, saved.instance < saved.resumedTo ? { ...saved, instance: saved.resumedTo, place: 0 } : saved);
+      } else {
+        const start = { startedAt: now, movedBefore: this.movedBefore, resumedAt: -1, resumedTo: 0 };
+        move(partition, { instance: Math.min(order.instance, now), place: 0, ...start });
+      }
+    }
     return DONE;
   }
 

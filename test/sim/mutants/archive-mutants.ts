@@ -135,7 +135,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a batch that a move has overtaken is returned',
-    { 'batches-check-the-present-row': ['present', 'consumer'] },
+    { 'batches-check-the-present-row': ['present', 'partition'] },
     READERS,
     'a batch that was read before a move can be saved, but one that the move overtakes fails',
   ),
@@ -147,13 +147,13 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a reset from next repeats a part of its instance',
-    { 'resumes-only-move-forward': instead('instance >= consumer.instance') },
+    { 'resumes-only-move-forward': instead('instance >= progress.instance') },
     READERS,
     'a reset from next repeats no value, however often it is sent',
   ),
   scripted(
     'a reset from next hides the values that were deleted since the consumer began',
-    { 'resumes-keep-the-start': instead('...position, dropped: null, startedAt: context.instance };') },
+    { 'resumes-keep-the-start': instead('NO_SEARCH), dropped: null, startedAt: context.instance };') },
     READERS,
     'a reset from next keeps the deleted values that a page still has',
   ),
@@ -165,7 +165,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a reset from next discards a running batch',
-    { 'resumes-keep-the-start': instead('...position, dropped: null, etag: context.etag };') },
+    { 'resumes-keep-the-start': instead('NO_SEARCH), dropped: null, etag: context.etag };') },
     READERS,
     'a reset from next neither discards a running batch, nor undoes a reset that overtakes it',
   ),
@@ -201,7 +201,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a new consumer fails for values that it could not have had',
-    { 'hidden-values-fail-no-consumer': instead('true') },
+    { 'hidden-values-fail-no-consumer': never },
     READERS,
     'a consumer gets the values that were deleted from a page since it began, and needs no older ones',
   ),

@@ -57,6 +57,18 @@ export const MOVE_MUTANTS: readonly Mutant[] = [
     'only-streams',
   ),
   mutant(
+    'only the first partition learns of dropped values',
+    { 'drops-go-to-their-partition': instead('const index = 0;') },
+    'consumers-miss-nothing',
+    'only-streams',
+  ),
+  mutant(
+    'a partition gets a shared page from its beginning',
+    { 'shared-pages-begin-at-the-position': instead('true') },
+    'consumers-miss-nothing',
+    'only-streams',
+  ),
+  mutant(
     'a reset from next skips values that are still kept',
     { 'resumes-skip-no-more': instead('const instance = context.instance;') },
     'consumers-miss-nothing',

@@ -1,11 +1,14 @@
 // The readers of streams in one group: of a single stream, of the feed with a prefix, and consumers. They read on any node, mostly old
 // values, and every answer is compared with the model.
+import { crc32 } from 'node:zlib';
 import type { InstanceId } from '../../../src/core/ids.js';
 import type { GroupApi } from '../../../src/engine/api.js';
 import { PaxmeshError } from '../../../src/engine/errors.js';
 import type { FeedEvent } from '../../../src/engine/views.js';
-import { batchOf, nextBatch, valueFilterOf } from '../../../src/features/consumers/batches.js';
-import { CONSUMER, type Consumer, cursorOf, hasWork } from '../../../src/features/consumers/consumers.js';
+import { batchOf, nextBatch, SEARCH_ONLY, valueFilterOf } from '../../../src/features/consumers/batches.js';
+import { CONSUMER } from '../../../src/features/consumers/consumers.js';
+import { type Consumer, cursorOf, hasWork, type Partition } from '../../../src/features/consumers/partition.js';
+import { SharedPages } from '../../../src/features/consumers/shared-pages.js';
 import { pageOf } from '../../../src/features/streams/reading.js';
 import type { Stream } from '../../../src/features/streams/streams.js';
 import { STREAM } from '../../../src/state/stream-values.js';
@@ -18,6 +21,10 @@ import { STREAMS } from './stream-writer.js';
 
 const PREFIXES = ['', 'a', 'b'];
 const WAIT_MS = 100;
+/** The consumer of all streams has this many partitions. */
+const PARTITIONS = 2;
+/** Holds a few pages, so that some reads find theirs, and some don't. */
+const SHARED_BYTES = 512 * 1024;
 /** A reader that gets one of these tries again later. */
 const TRANSIENT: ReadonlySet<string> = new Set([
   'catching-up',
@@ -53,6 +60,7 @@ export class StreamReaders {
   readonly counts = { 'reads of moved values': 0, 'failed consumers': 0 };
   readonly #options: StreamReadersOptions;
   readonly #model: StreamsModel;
+  readonly #pages = new WeakMap<GroupApi, SharedPages>();
 
   constructor(options: StreamReadersOptions) {
     this.#options = options;
@@ -180,11 +188,15 @@ export class StreamReaders {
   async #consume({ api, where }: Target, streamPrefix: string): Promise<void> {
     const { checker, clients, random } = this.#options;
     const name = `of-${streamPrefix}`;
-    const row = api.machines.present(CONSUMER, name) as Consumer | null | undefined;
-    if (row === null) return this.#begin('create', name, streamPrefix, api);
-    if (row === undefined || !hasWork(row)) return;
-    const batch = await nextBatch(row, 1 + random.below(random.below(2) === 0 ? 2 : 12), api).catch(gone);
-    const saved = this.#model.positions.get(row.etag);
+    const consumer = api.machines.present(CONSUMER, name) as Consumer | null | undefined;
+    if (consumer === null) return this.#begin('create', name, streamPrefix, api);
+    const busy = consumer?.partitions.filter(hasWork) ?? [];
+    if (busy.length === 0) return;
+    const row = this.#pick(busy);
+    const limit = 1 + random.below(random.below(2) === 0 ? 2 : 12);
+    const source = { group: api, pages: this.#pagesOf(api) };
+    const batch = await nextBatch(row, { limit, transactionLimit: limit }, source).catch(gone);
+    const saved = this.#model.positions.get(`${row.index}:${row.etag}`);
     demand(saved !== undefined, 'same-state', () => `${where} has the consumer ${name} with the ETag ${row.etag}`);
     const skippedTo = Math.min(row.instance, saved.resumedTo);
     const start = skippedTo > saved.instance ? { ...saved, instance: skippedTo, place: 0 } : saved;
@@ -202,7 +214,8 @@ export class StreamReaders {
       const value = JSON.parse(json);
       return this.#identify({ ...value, valueJson: JSON.stringify(value.value ?? null) }, api, where);
     });
-    const due = this.#between(streamPrefix, start, { instance: batch.next.instance, place: batch.next.handled });
+    const passed = this.#between(streamPrefix, start, { instance: batch.next.instance, place: batch.next.handled });
+    const due = passed.filter(({ stream }) => crc32(stream) % row.partitionCount === row.index);
     const couldHave = ({ diedAt, instance }: ModelValue) => diedAt >= start.startedAt || instance >= start.movedBefore;
     const expected = due.filter(
       (value) => (couldHave(value) && value.droppedAt > start.resumedAt) || values.includes(value),
@@ -217,24 +230,37 @@ export class StreamReaders {
     if (random.next() < 0.03) return this.#begin('reset', name, streamPrefix, api);
     // Another process can have seen an earlier failure.
     if (random.next() < 0.03) return this.#resume(row, api);
-    await clients.submit(checker.group, { op: 'save', name, cursor: cursorOf(row, batch.next) });
+    await clients.submit(checker.group, { op: 'save', name, cursor: cursorOf(row, batch.next, values.length) });
+  }
+
+  #pagesOf(api: GroupApi): SharedPages {
+    const after = (ms: number, callback: () => void) => {
+      const timer = this.#options.time.after(ms, callback);
+      return () => {
+        timer.run = null;
+      };
+    };
+    const pages = this.#pages.get(api) ?? new SharedPages(SHARED_BYTES, after);
+    this.#pages.set(api, pages);
+    return pages;
   }
 
   /** Puts a consumer at its earliest value, as its route does. */
   async #begin(op: 'create' | 'reset', name: string, streamPrefix: string, { log }: GroupApi): Promise<void> {
     const { checker, clients } = this.#options;
+    const partitionCount = streamPrefix === '' ? PARTITIONS : 1;
     const position = { instance: log.firstKeptFor({ streamPrefix }), handled: 0, wallMs: 0 };
     const backlog = { ...position, streamPrefix, machines: null, last: log.applied, startedAt: Infinity };
-    const found = await batchOf(backlog, 0, log).catch(gone);
+    const found = await batchOf(backlog, SEARCH_ONLY, log).catch(gone);
     const instance = found instanceof PaxmeshError ? log.applied : found.next.instance;
     await clients.submit(
       checker.group,
-      op === 'create' ? { op, name, streamPrefix, instance } : { op, name, instance },
+      op === 'create' ? { op, name, streamPrefix, partitionCount, instance } : { op, name, instance },
     );
   }
 
   /** Lets a consumer skip the values that this node no longer has. */
-  async #resume(row: Consumer, { log }: GroupApi): Promise<void> {
+  async #resume(row: Partition, { log }: GroupApi): Promise<void> {
     const { checker, clients } = this.#options;
     const instance = log.firstKeptFrom(row.instance, valueFilterOf(row));
     await clients.submit(checker.group, { op: 'resume', name: row.name, instance, startedAt: row.startedAt });

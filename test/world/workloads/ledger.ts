@@ -1,7 +1,7 @@
-// No revision is used twice, no value of a stream is trimmed, and consumers count each value once, although their processes die,
-// freeze and lose their locks in the middle of a batch.
+// No revision is used twice, no value of a stream is trimmed, and consumers count each value once, although their processes die
+// and freeze in the middle of a batch.
 import { MAIN } from '../../../src/state/system/groups.js';
-import { Ledger, LOCK_TTL_MS, runConsumers, SHORT_RETENTION } from '../../cluster/ledger.js';
+import { FROZEN_MS_MAX, Ledger, runConsumers, SHORT_RETENTION } from '../../cluster/ledger.js';
 import { pause } from '../../cluster/node-process.js';
 import { trimLog } from '../kept-values.js';
 import { Operator } from '../operator.js';
@@ -16,26 +16,19 @@ export const ledger: Workload = async (scene) => {
   await scene.manage('PUT', '/consumers/idle', { streamPrefix: 'rare/' });
   await scene.ask((paxmesh) => bank.open(paxmesh));
 
-  const harm = async (client: string, consumer: string, fence: number): Promise<void> => {
+  const harm = async (client: string, consumer: string): Promise<void> => {
     const fault = scene.isBusy ? random.below(40) : -1;
     if (fault === 0) await scene.die(client);
     if (fault === 1) {
       const process = scene.process(client);
       story.add('fault', `${client} is frozen in a batch of ${consumer}`);
       process.pause();
-      world.after(random.between(1, 3) * LOCK_TTL_MS, () => process.resume(), world.test);
-    }
-    if (fault === 2) {
-      story.add('fault', `${client} loses the lock of ${consumer}`);
-      const request = { method: 'DELETE', signal: AbortSignal.timeout(LOCK_TTL_MS) };
-      await fetch(`${anyUrl()}/locks/consumers/${consumer}?fence=${fence}`, request).catch(() => undefined);
+      world.after(random.below(FROZEN_MS_MAX), () => process.resume(), world.test);
     }
     await pause(random.below(100));
   };
   for (const client of ['consumer-1', 'consumer-2', 'consumer-3'])
-    scene.background(client, (paxmesh) =>
-      runConsumers(paxmesh, random, (name, { fence }) => harm(client, name, fence)),
-    );
+    scene.background(client, (paxmesh) => runConsumers(paxmesh, random, (name) => harm(client, name)));
   scene.clients(3, 'teller', (paxmesh) => bank.transfer(paxmesh));
   scene.clients(1, 'depositor', (paxmesh) => bank.deposit(paxmesh));
   scene.clients(1, 'filler', (paxmesh) => bank.fill(paxmesh, anyUrl()));

@@ -1,0 +1,6 @@
+// The timing of loans, on which the client and the server must agree.
+
+/** A loan with an id ends if it isn't renewed for this long, so a frozen process is replaced within ten seconds. */
+export const RENEW_WITHIN_MS = 9000;
+/** How often the client renews a loan, and how often the server writes to its connection. */
+export const RENEW_EVERY_MS = 2000;

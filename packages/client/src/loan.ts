@@ -1,0 +1,146 @@
+// One loan of a batch, from the request for it until its cursor is used. While the app's function runs, it tells the node that this process
+// is still alive.
+import { type Consumed, JSON_BODY } from './consumer.js';
+import { isPassing, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
+import type { LoggedValue } from './follow.js';
+import { randomText } from './idempotency-keys.js';
+import { RENEW_EVERY_MS, RENEW_WITHIN_MS } from './loan-times.js';
+import { clock } from './platform.js';
+import type { Requests } from './requests.js';
+import type { EncodedValue } from './value.js';
+
+/** The answer to `POST G/batches`. */
+export interface LentBatch {
+  readonly values: readonly (Consumed<LoggedValue> & EncodedValue)[];
+  readonly cursor: string;
+  /** How often these values have failed. */
+  readonly attempts: number;
+  /** How many of the last attempts in a row have ended without a report, as they do in a crash. */
+  readonly abandoned: number;
+}
+
+/** The node also ends the response when the batch is saved, and the answer to that can arrive a moment later. */
+const DISCONNECTED_MS = 50;
+/** The function is told this long before the node gives up on it. */
+const MARGIN_MS = 1000;
+const RENEWAL_MS = 4000;
+/** Returning a batch is a courtesy that must not delay a shutdown. */
+const RETURN_MS = 1000;
+
+type Timer = ReturnType<typeof setTimeout> | undefined;
+
+export class Loan {
+  readonly id = randomText();
+  /** Set by `begin`. */
+  batch: LentBatch = { values: [], cursor: '', attempts: 0, abandoned: 0 };
+  readonly #requests: Requests;
+  readonly #name: string;
+  readonly #connection = new AbortController();
+  readonly #lost = new AbortController();
+  #state: 'requested' | 'held' | 'over' = 'requested';
+  #renewal: AbortController | null = null;
+  #renewTimer: Timer;
+  #loseTimer: Timer;
+
+  constructor(requests: Requests, name: string) {
+    this.#requests = requests;
+    this.#name = name;
+  }
+
+  /** Fires when the connection of the loan must be closed. */
+  get hangUp(): AbortSignal {
+    return this.#connection.signal;
+  }
+
+  /** Fires when another process might get the same values. The cursor can still be saved, unless that process is faster. */
+  get lost(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  begin(batch: LentBatch): void {
+    this.batch = batch;
+    this.#state = 'held';
+    this.#confirmed(clock.now());
+  }
+
+  /** Called when the response has ended. If only a proxy has closed it, a quick renewal keeps the loan. */
+  disconnected(): void {
+    if (this.#state === 'held') this.#renewAfter(DISCONNECTED_MS);
+  }
+
+  /** Called when the cursor was used. The node then ends the response, so the connection can be used again. */
+  end(): void {
+    this.#state = 'over';
+    this.#renewal?.abort();
+    clock.clearTimeout(this.#renewTimer);
+    clock.clearTimeout(this.#loseTimer);
+  }
+
+  /** Ends the loan or the wait for it, without an attempt being counted. Returns whether the node knew of it. Never rejects. */
+  async giveBack(): Promise<boolean> {
+    this.end();
+    const request = { method: 'DELETE', path: '/batches', query: this.#query, isUrgent: true } as const;
+    const wasKnown = await this.#requests.send(request, { timeoutMs: RETURN_MS }).then(
+      () => true,
+      () => false,
+    );
+    this.#connection.abort();
+    return wasKnown;
+  }
+
+  /** Records that the batch has failed. `divide`: its transaction has had enough attempts as a whole. */
+  async fail(error: string, divide: boolean): Promise<void> {
+    const body = JSON.stringify({ cursor: this.batch.cursor, error, divide });
+    // A repeat is safe, because the cursor can only be used once.
+    await this.#requests.send({
+      method: 'PATCH',
+      path: '/consumers',
+      query: { name: this.#name },
+      headers: JSON_BODY,
+      body,
+    });
+  }
+
+  get #query() {
+    return { name: this.#name, loan: this.id };
+  }
+
+  #confirmed(sentAt: number): void {
+    clock.clearTimeout(this.#loseTimer);
+    this.#loseTimer = clock.setTimeout(() => this.#lose(), sentAt + RENEW_WITHIN_MS - MARGIN_MS - clock.now());
+    this.#renewAfter(RENEW_EVERY_MS);
+  }
+
+  #renewAfter(ms: number): void {
+    clock.clearTimeout(this.#renewTimer);
+    this.#renewTimer = clock.setTimeout(() => void this.#renew(), ms);
+  }
+
+  /** Keeps trying after `lost` has fired, because the node would otherwise count a crash. */
+  async #renew(): Promise<void> {
+    const renewal = new AbortController();
+    const { signal } = renewal;
+    const sentAt = clock.now();
+    this.#renewal?.abort();
+    this.#renewal = renewal;
+    const request = { method: 'PATCH', path: '/batches', query: this.#query, isUrgent: true } as const;
+    try {
+      await this.#requests.send(request, { timeoutMs: RENEWAL_MS, signal });
+      if (!signal.aborted) this.#confirmed(sentAt);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (isPassing(error)) this.#renewAfter(DISCONNECTED_MS);
+      else this.#lose();
+    }
+  }
+
+  #lose(): void {
+    const message = `the loan of this batch has ended, so another process of the consumer ${this.#name} might get the same values`;
+    this.#lost.abort(new PaxmeshError('aborted', message));
+  }
+}
+
+/** Returns true if a cursor was refused because the consumer has moved on, which isn't an error of the app. */
+export function isStale(error: unknown): boolean {
+  return (isPaxmeshError(error) && 'staleCursor' in error.details) || newHistory(error) !== null;
+}

@@ -1,0 +1,254 @@
+// The batches of consumers: show them, lend them, and renew or end their loans.
+import { Readable } from 'node:stream';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type { Static } from 'typebox';
+import { RENEW_EVERY_MS } from '../../../packages/client/src/loan-times.js';
+import type { GroupApi } from '../../engine/api.js';
+import { PaxmeshError } from '../../engine/errors.js';
+import { isFull, piecesOf, sendJson } from '../../http/bodies.js';
+import { ask } from '../../http/machine-requests.js';
+import { operations, stateRead } from '../../http/operations.js';
+import { passedOn } from '../../http/passed-on.js';
+import { outsideDeadline } from '../../http/request-rules.js';
+import { EVENTS } from '../../http/schemas/answers.js';
+import { EVENT_HEADERS, eventData } from '../../http/schemas/feed.js';
+import { jsonDraft } from '../../state/state-machine.js';
+import { type Batch, nextBatch } from './batches.js';
+import { CONSUMER } from './consumers.js';
+import { ATTEMPTS, narrowed } from './failures.js';
+import type { Definition } from './filters.js';
+import { Lender, type Loan, type RecordFailure, Workers } from './lender.js';
+import { isLending, nextNodeFor } from './lending-node.js';
+import { type Consumer, cursorOf, oldestOf, type Partition } from './partition.js';
+import { checkDefinition, existing, nameOf, params, selected, sortedNames, until } from './requests.js';
+import { BatchQuery, BorrowQuery, LEND_MS, LoanQuery } from './schemas.js';
+import type { SharedPages } from './shared-pages.js';
+
+type Query = Static<typeof BatchQuery> & Static<typeof BorrowQuery>;
+
+interface ReadBatch extends Batch {
+  readonly cursor: string;
+  /** The body of the answer. */
+  readonly json: string;
+}
+
+const NO_BATCH = '{"values":[],"cursor":null}';
+const AT_LENDER = { role: 'write', answeredBy: nextNodeFor } as const;
+
+export function addBatchRoutes(app: FastifyInstance, pages: SharedPages): void {
+  const on = operations(app, 'Consumers');
+  const lenders = new Lenders(app);
+
+  on('POST /batches/:name', {
+    ...stateRead,
+    id: 'borrowBatch',
+    summary: 'Borrow the next values of a consumer',
+    description: `Other callers get nothing from this partition until you save \`cursor\`, report an error, or \`lendMs\` has passed, which counts as an error. With \`waitMs\`, it waits for a batch.
+
+With \`Accept: text/event-stream\`, the batch is one event, and the response stays open during the loan, so another caller gets the batch as soon as you hang up. That counts as an error if the loan has an id, or if an earlier caller has hung up on the same batch.`,
+    params,
+    query: BorrowQuery,
+    answers: { 200: ['A batch', { 'application/json': 'ConsumerBatch', ...EVENTS }] },
+    problems: [400, 404, 410, 412, 503],
+    config: AT_LENDER,
+    handler: (request, reply) => lend(lenders, pages, request, reply),
+  });
+
+  on('PATCH /batches/:name', {
+    id: 'renewLoan',
+    summary: 'Renew the loan of a batch',
+    description: "Tells the cluster that you're still working on it. This doesn't extend `lendMs`.",
+    params,
+    query: LoanQuery,
+    answers: { 204: ['You still have the batch'] },
+    problems: [400, 404, 503],
+    config: AT_LENDER,
+    handler: async (request) => {
+      if (!lenders.find(request)?.renew(request.query.loan)) throw noLoan(request.query.loan, request);
+    },
+  });
+
+  on('DELETE /batches/:name', {
+    id: 'returnBatch',
+    summary: 'Return a batch without an error, or stop waiting for one',
+    params,
+    query: LoanQuery,
+    answers: { 204: ['Another caller can get the batch'] },
+    problems: [400, 404, 503],
+    config: AT_LENDER,
+    handler: async (request) => {
+      if (!lenders.find(request)?.giveBack(request.query.loan)) throw noLoan(request.query.loan, request);
+    },
+  });
+
+  on('GET /batches/:name', {
+    ...stateRead,
+    id: 'getBatch',
+    summary: 'Show the next values of a consumer',
+    description: 'Lends nothing, so other callers can get the same values. With `waitMs`, it waits for a value.',
+    params,
+    query: BatchQuery,
+    answers: { 200: ['A batch', 'ConsumerBatch'] },
+    problems: [400, 404, 410, 412, 503],
+    handler: async (request, reply) => {
+      const next = (consumer: Consumer) => oldestOf(selected(consumer, request.query.partition));
+      const { consumer } = await until((found) => found === null || next(found) !== undefined, request, reply);
+      checkExpected(consumer, request);
+      const partition = next(consumer);
+      return sendJson(reply, partition === undefined ? NO_BATCH : (await readBatch(partition, pages, request)).json);
+    },
+  });
+}
+
+/** The lenders of this node. Only consumers that are in use have one. */
+class Lenders {
+  readonly #app: FastifyInstance;
+  readonly #byGroup = new WeakMap<GroupApi, Map<string, Lender>>();
+  readonly #workers = new Workers();
+
+  constructor(app: FastifyInstance) {
+    this.#app = app;
+  }
+
+  /** Throws precondition-failed if the request is for another history. */
+  find(request: FastifyRequest): Lender | undefined {
+    return this.#byGroup.get(request.group)?.get(nameOf(request));
+  }
+
+  open(group: GroupApi, name: string): Lender {
+    const { node, lifecycle } = this.#app;
+    const ofGroup = this.#byGroup.get(group) ?? new Map<string, Lender>();
+    const known = ofGroup.get(name);
+    if (known !== undefined) return known;
+    const closing = new AbortController();
+    const forget = lifecycle.onClosing(() => closing.abort());
+    const onIdle = (): void => {
+      forget();
+      ofGroup.delete(name);
+    };
+    const lender = new Lender({ node, group, name, workers: this.#workers, closing: closing.signal, onIdle });
+    this.#byGroup.set(group, ofGroup.set(name, lender));
+    return lender;
+  }
+}
+
+async function lend(lenders: Lenders, pages: SharedPages, request: FastifyRequest, reply: FastifyReply) {
+  const { group, server, headers } = request;
+  const { lendMs = LEND_MS } = request.query as Query;
+  const isStream = headers.accept?.includes('text/event-stream') === true;
+  let hasLeft = false;
+  reply.raw.once('close', () => (hasLeft = true));
+  const { lender, loan } = await borrow(lenders, request, reply);
+  try {
+    const refusal = server.tokenRefusal(request);
+    if (refusal !== null) throw refusal;
+    // Local reads of the caller must include what the previous batch has written.
+    reply.header('paxmesh-instance', group.log.applied);
+    if (loan === null) {
+      const consumer = group.machines.present(CONSUMER, nameOf(request)) as Consumer | null | undefined;
+      if (consumer !== undefined) existing(consumer, request);
+      return isStream ? reply.headers(EVENT_HEADERS).send(`data: ${NO_BATCH}\n\n`) : sendJson(reply, NO_BATCH);
+    }
+    // The consumer can have been deleted and created again during the wait.
+    checkExpected(loan.partition, request);
+    const batch = await readBatch(loan.partition, pages, request);
+    if (reply.sent || hasLeft) throw new PaxmeshError('catching-up', 'the batch was not read in time');
+    lender.begin(loan, lendMs, recorderOf(batch, request));
+    if (!isStream) return sendJson(reply, batch.json);
+    const count = reply.byteCounter();
+    if (!count(batch.json.length)) throw isFull();
+    reply.raw.once('close', () => lender.hungUp(loan));
+    const events = eventsOf(batch.json, loan, server, () => count(-batch.json.length));
+    return reply.headers(EVENT_HEADERS).send(Readable.from(events, { objectMode: false }));
+  } catch (error) {
+    if (loan !== null && isUnreadable(error)) lender.releaseUnreadable(loan);
+    else if (loan !== null) lender.release(loan);
+    throw error;
+  }
+}
+
+/** Waits up to `waitMs` for a partition. Throws key-not-found and precondition-failed, and catching-up if this node doesn't lend. */
+function borrow(lenders: Lenders, request: FastifyRequest, reply: FastifyReply) {
+  const { group, server, raw } = request;
+  const { loan: id = null, worker = null, attempts = ATTEMPTS, waitMs = 0 } = request.query as Query;
+  const { relays = [] } = passedOn.get(raw.socket) ?? {};
+  return server.lifecycle.whileConnected(reply, async (signal) => {
+    // Without this read, a node that is behind would lend values that were saved long ago.
+    const consumer = existing((await ask(CONSUMER, nameOf(request), request, reply)) as Consumer | null, request);
+    checkExpected(consumer, request);
+    if (!isLending(group, server.node.id))
+      throw group.machines.isolation() ?? new PaxmeshError('catching-up', 'the master is changing; try again');
+    const lender = lenders.open(group, consumer.name);
+    const waiting = lender.borrow({ id, worker, attempts, waitMs, relays }, signal);
+    return { lender, loan: await outsideDeadline(request, waiting) };
+  });
+}
+
+/** Yields the batch, and then comments until the loan ends, so that proxies keep the connection open. */
+async function* eventsOf(json: string, loan: Loan, { node }: FastifyInstance, sent: () => void) {
+  yield* piecesOf([`data: ${eventData(json)}\n\n`], node.budget);
+  sent();
+  const ended = new AbortController();
+  const { signal } = ended;
+  void loan.ended.then(() => ended.abort());
+  while (await pause(RENEW_EVERY_MS, true, { signal }).catch(() => false)) yield ':\n\n';
+}
+
+/** If the failure can't be committed, the next caller gets the same batch without it. */
+function recorderOf({ first, isOneTransaction, cursor }: ReadBatch, request: FastifyRequest): RecordFailure {
+  const { group, log } = request;
+  const batch = { op: 'fail', name: nameOf(request), cursor, ...first, isOneTransaction, divide: false };
+  return async (cause, error) => {
+    if (first === null) return;
+    await group.proposals
+      .submit({ machine: CONSUMER, ...jsonDraft({ ...batch, cause, error }) }, {})
+      .catch((err: unknown) => {
+        if (!(err instanceof PaxmeshError)) log.error({ err }, 'unexpected error');
+      });
+  };
+}
+
+/** Throws precondition-failed if the caller expects another filter or other partitions. */
+function checkExpected(consumer: Definition, { query }: FastifyRequest): void {
+  const { streamPrefix, machines, partitions: partitionCount = consumer.partitionCount } = query as Query;
+  const hasFilter = streamPrefix !== undefined || machines !== undefined;
+  const filter = { streamPrefix: streamPrefix ?? null, machines: sortedNames(machines?.split(',')) };
+  checkDefinition(consumer, { ...(hasFilter ? filter : consumer), partitionCount });
+}
+
+async function readBatch(
+  partition: Partition,
+  pages: SharedPages,
+  { group, query }: FastifyRequest,
+): Promise<ReadBatch> {
+  const { limit = 100, transactionLimit = limit } = query as Query;
+  const limits = narrowed(partition, { limit, transactionLimit });
+  const batch = await nextBatch(partition, limits, { group, pages }).catch((error: unknown) => {
+    throw isUnreadable(error) ? explained(error, partition) : error;
+  });
+  const cursor = cursorOf(partition, batch.next, batch.values.length);
+  // The attempts of a transaction aren't those of its first value.
+  const { attempts = 0, abandoned = 0 } = partition.failure?.size === batch.values.length ? partition.failure : {};
+  const rest = JSON.stringify({ cursor, partition: partition.index, attempts, abandoned });
+  return { ...batch, cursor, json: `{"values":[${batch.values.join()}],${rest.slice(1)}` };
+}
+
+/** Returns true for an error that will stay until the consumer is reset. */
+function isUnreadable(error: unknown): error is PaxmeshError {
+  return error instanceof PaxmeshError && (error.code === 'instance-trimmed' || error.code === 'instance-lost');
+}
+
+/** Adds the way out. Only a reset from `next` leaves the other partitions where they are. */
+function explained({ code, message, details }: PaxmeshError, { name, index, partitionCount }: Partition): PaxmeshError {
+  const from = code === 'instance-lost' ? details['next'] : 'next';
+  const what = partitionCount === 1 ? `the consumer ${name}` : `partition ${index} of the consumer ${name}`;
+  const it = partitionCount === 1 || from === 'next' ? 'it' : 'only that partition';
+  const detail = `${what} can't continue: ${message}; to skip what is missing, reset ${it} from ${from}`;
+  return new PaxmeshError(code, detail, { details: { ...details, partition: index } });
+}
+
+function noLoan(id: string, request: FastifyRequest): PaxmeshError {
+  const detail = `the loan ${id} of the consumer ${nameOf(request)} has ended, so another caller might have its batch`;
+  return new PaxmeshError('key-not-found', detail);
+}

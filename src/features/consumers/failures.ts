@@ -1,0 +1,108 @@
+// How a partition finds the value that makes its batches fail. It's a binary search whose state is in the partition's row, so all processes
+// take part in the same search, and it survives a value that crashes each process that gets it.
+//
+// `suspects` says that one of that many next values has made a batch fail, and each batch then only gets half of them. A batch that is saved
+// leaves the other half as the suspects, and one that fails becomes the suspects itself:
+//
+//   values     1 2 3 4 5 6 7 8     suspects
+//   fails      1 2 3 4 5 6 7 8     8
+//   is saved   1 2 3 4             4
+//   fails              5 6         2
+//   is saved           5           1
+//   fails                6         1, and this is its first attempt
+//
+// So the values before the bad one are saved, and the failure names the right value. There are no pauses until then, because nothing has
+// been tried twice in the same form. If the error wasn't caused by a value, all the halves are saved, and batches are full again.
+//
+// The search treats the values of a transaction as one, so that a short outage doesn't show half of a transfer in the results. It only
+// divides them when they have failed ATTEMPTS times together, or when the caller asks for that.
+import type { InstanceId, Millis } from '../../core/ids.js';
+
+export const ERROR_LENGTH_MAX = 2000;
+/** How often a transaction is tried as a whole, and what a caller is expected to allow for one value. */
+export const ATTEMPTS = 5;
+const PAUSE_MS = 1000;
+const PAUSE_MS_MAX = 60_000;
+
+/**
+ * - `error`: the caller has reported it.
+ * - `expired`: the loan has lasted for `lendMs`.
+ * - `vanished`: the caller's connection has closed, or its renewals have stopped.
+ */
+export const CAUSES = ['error', 'expired', 'vanished'] as const;
+export type Cause = (typeof CAUSES)[number];
+
+/** Identifies the first value of a batch. */
+export interface FirstValue {
+  readonly instanceId: InstanceId;
+  readonly index: number;
+  /** Both are null for a value that isn't in a stream. */
+  readonly stream: string | null;
+  readonly revision: number | null;
+}
+
+export interface Failure extends FirstValue {
+  /** The number of values in the batch. */
+  readonly size: number;
+  /** How often the next value has failed alone, or the next transaction as a whole. It's 0 while batches are still being halved. */
+  readonly attempts: number;
+  /** How many of the last attempts in a row have ended without a report from the caller. */
+  readonly abandoned: number;
+  readonly error: string;
+  /** In milliseconds since 1970. */
+  readonly wallMs: Millis;
+}
+
+export interface Search {
+  readonly suspects: number;
+  /** Whether a batch of the suspects can end in the middle of a transaction. */
+  readonly isDivided: boolean;
+  /** Null if values were saved since the last one. */
+  readonly failure: Failure | null;
+}
+
+export interface FailedBatch extends FirstValue {
+  readonly cause: Cause;
+  readonly error: string;
+  /** Whether all its values belong to one transaction. */
+  readonly isOneTransaction: boolean;
+  /** Whether the caller wants that transaction to be divided now. */
+  readonly divide: boolean;
+}
+
+export const NO_SEARCH: Search = { suspects: 0, isDivided: false, failure: null };
+
+export function afterFailure(search: Search, batch: FailedBatch, size: number, wallMs: Millis): Search {
+  const { instanceId, index, stream, revision, cause, error, isOneTransaction, divide } = batch;
+  const before = search.failure?.size === size ? search.failure : { attempts: 0, abandoned: 0 };
+  const isExhausted = divide || before.attempts + 1 >= ATTEMPTS;
+  const isDivided = search.isDivided || (size > 1 && isOneTransaction && isExhausted);
+  const canShrink = size > 1 && (isDivided || !isOneTransaction);
+  const attempts = canShrink ? 0 : before.attempts + 1;
+  const abandoned = canShrink || cause === 'error' ? 0 : before.abandoned + 1;
+  const failure = { instanceId, index, stream, revision, size, attempts, abandoned, error, wallMs };
+  return { suspects: size, isDivided, failure };
+}
+
+export function afterSave({ suspects, isDivided, failure }: Search, size: number): Search {
+  if (size === 0) return { suspects, isDivided, failure };
+  return suspects > size ? { suspects: suspects - size, isDivided, failure: null } : NO_SEARCH;
+}
+
+/** See `batchOf`. */
+export interface Limits {
+  readonly limit: number;
+  readonly transactionLimit: number;
+}
+
+/** Returns the limits of the next batch, given those of the caller. */
+export function narrowed({ suspects, isDivided }: Search, { limit, transactionLimit }: Limits): Limits {
+  if (suspects === 0) return { limit, transactionLimit };
+  return { limit: Math.min(limit, Math.ceil(suspects / 2)), transactionLimit: isDivided ? 1 : transactionLimit };
+}
+
+/** Returns the pause before the next attempt. A caller that has vanished is replaced immediately, unless that keeps happening. */
+export function pauseMsAfter({ attempts, abandoned }: Failure): Millis {
+  const pauses = abandoned > 0 ? attempts - 1 : attempts;
+  return pauses === 0 ? 0 : Math.min(PAUSE_MS * 2 ** (pauses - 1), PAUSE_MS_MAX);
+}

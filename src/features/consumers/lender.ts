@@ -1,0 +1,361 @@
+// Lends the next batch of each partition of a consumer to one caller at a time, as SQS and JetStream do with their messages.
+//
+// A loan only avoids double work. The writes of a batch are exact without it, because its cursor can only be saved once. So loans are
+// only in the memory of one node (see lending-node.ts), waiting callers cause no commits, and if that node dies, another one starts with no
+// loans at all. The worst that happens then is that a running batch is handled twice, and saved once.
+//
+// A loan ends in one of three ways:
+//
+// 1. The partition's ETag changes, because the batch was saved, has failed or was reset. The lender sees that in its own copy of the state,
+//    so the caller can send those commands to any node.
+// 2. It's returned, or this node stops lending. The next caller gets the same values, and nothing is recorded.
+// 3. The caller abandons it: its connection closes, its renewals stop, or `lendMs` passes. The lender then records a failure in its place,
+//    because the batch might have crashed it. The partition stays reserved until that's committed, so the next caller gets a smaller batch.
+//
+// A failure that is recorded wrongly brings a good value one step closer to being set aside, so the third case needs evidence that the caller
+// is gone, and not the way to it. It doesn't count if this node was paused or has lost its majority, or if a node that had passed the
+// request on has disappeared. Proxies also close connections, so a caller whose loan has an id gets a moment to renew it over a new one.
+//
+// A crash also takes down the other batches of its process, and after a restart they would all be lent together again. So the last attempt
+// of a value that keeps being abandoned is exclusive: its process gets it when its other loans have ended, and gets nothing else meanwhile.
+import { clearTimeout, setTimeout } from 'node:timers';
+import { RENEW_WITHIN_MS } from '../../../packages/client/src/loan-times.js';
+import type { Millis, NodeId } from '../../core/ids.js';
+import type { GroupApi, NodeApi } from '../../engine/api.js';
+import { WatchedRow } from '../../http/watched-row.js';
+import { CONSUMER } from './consumers.js';
+import { type Cause, pauseMsAfter } from './failures.js';
+import { isLending } from './lending-node.js';
+import { type Consumer, hasWork, oldestOf, type Partition } from './partition.js';
+
+/** How often a lender checks whether its node still lends. */
+const CHECK_MS = 1000;
+/** If a check is this late, the process was paused or blocked. */
+const LATE_MS = 1000;
+/** How long a caller has to renew or return its loan after its connection has closed. */
+const RECONNECT_MS = 400;
+/** How long a partition that can't be read is left out, so that the others continue. */
+const UNREADABLE_MS = 30_000;
+
+/** What the lender knows of a caller. */
+export interface Borrower {
+  /** The id that it has chosen for the loan, or null. With one, it must renew the loan. */
+  readonly id: string | null;
+  /** The name of its process, or null. */
+  readonly worker: string | null;
+  /** How often it tries a value before it sets it aside. */
+  readonly attempts: number;
+  readonly waitMs: Millis;
+  /** The nodes that have passed its request on, and can die without it. */
+  readonly relays: readonly NodeId[];
+}
+
+/** Records that a caller has abandoned its batch. Never rejects. */
+export type RecordFailure = (cause: Cause, error: string) => Promise<void>;
+
+/** One partition that is reserved for a caller. Only the lender changes its members. */
+export class Loan {
+  readonly partition: Partition;
+  readonly borrower: Borrower;
+  /** Whether its process must have no other loan. */
+  readonly isExclusive: boolean;
+  /** Resolves when another caller can get the partition. */
+  readonly ended: Promise<void>;
+  readonly resolveEnded: () => void;
+  /** Null while its batch is being read, and after it was abandoned. */
+  terms: { readonly lendMs: Millis; readonly record: RecordFailure } | null = null;
+  expiresAt = Number.POSITIVE_INFINITY;
+  /** When the caller counts as vanished, unless it renews the loan. */
+  vanishesAt = Number.POSITIVE_INFINITY;
+  hasHungUp = false;
+  /** This node was paused, and the caller might have given up on it. Renewals that arrive right after that can be older. */
+  excusedUntil = Number.NEGATIVE_INFINITY;
+
+  constructor(partition: Partition, borrower: Borrower) {
+    this.partition = partition;
+    this.borrower = borrower;
+    this.isExclusive = (partition.failure?.abandoned ?? 0) >= Math.max(1, borrower.attempts - 1);
+    let resolveEnded = (): void => undefined;
+    this.ended = new Promise((resolve) => {
+      resolveEnded = resolve;
+    });
+    this.resolveEnded = resolveEnded;
+  }
+}
+
+/** The loans of each process, from all lenders of this node. */
+export class Workers {
+  readonly #loans = new Map<string | null, Set<Loan>>();
+
+  loansOf({ worker }: Borrower): readonly Loan[] {
+    return [...(this.#loans.get(worker) ?? [])];
+  }
+
+  add(loan: Loan): void {
+    const { worker } = loan.borrower;
+    if (worker !== null) this.#loans.set(worker, (this.#loans.get(worker) ?? new Set<Loan>()).add(loan));
+  }
+
+  delete(loan: Loan): void {
+    const { worker } = loan.borrower;
+    const loans = this.#loans.get(worker);
+    if (loans?.delete(loan) && loans.size === 0) this.#loans.delete(worker);
+  }
+}
+
+interface Waiter {
+  readonly borrower: Borrower;
+  readonly endsAt: Millis;
+  readonly resolve: (loan: Loan | null) => void;
+  /** An exclusive loan that waits for the other loans of its process. */
+  reserved: Loan | null;
+}
+
+/** A partition isn't lent before `until`, unless it changes. */
+interface Pause {
+  readonly state: string;
+  readonly until: Millis;
+}
+
+export interface LenderOptions {
+  readonly node: NodeApi;
+  readonly group: GroupApi;
+  readonly name: string;
+  readonly workers: Workers;
+  /** Fires when the node shuts down. */
+  readonly closing: AbortSignal;
+  /** Called when it has nothing left to remember. It must not be used afterwards. */
+  readonly onIdle: () => void;
+}
+
+/** The loans of one consumer on this node. All decisions are made in `#check`, which runs after each event and at each deadline. */
+export class Lender {
+  readonly #options: LenderOptions;
+  readonly #row: WatchedRow<Consumer | null>;
+  /** In the order of their arrival, so that all processes get their share. */
+  readonly #waiters = new Set<Waiter>();
+  /** This map and the next two are by partition. */
+  readonly #loans = new Map<number, Loan>();
+  readonly #pauses = new Map<number, Pause>();
+  /** The ETag of each batch on which a caller without an id has hung up. */
+  readonly #hangUps = new Map<number, string>();
+  /** Null before the first check. */
+  #checkedAt: Millis | null = null;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(options: LenderOptions) {
+    this.#options = options;
+    this.#row = new WatchedRow(options.group, CONSUMER, options.name, options.node.budget);
+    void this.#watch();
+  }
+
+  /**
+   * Reserves the partition that is furthest behind, as soon as one has work and is free. Resolves with null after `waitMs`, when `signal`
+   * fires, if the consumer is deleted, or if this node stops lending. A loan must be passed to `begin` or `release`.
+   */
+  borrow(borrower: Borrower, signal: AbortSignal): Promise<Loan | null> {
+    if (signal.aborted) return Promise.resolve(null);
+    return new Promise((resolve) => {
+      const waiter = { borrower, endsAt: this.#now + borrower.waitMs, resolve, reserved: null };
+      this.#waiters.add(waiter);
+      signal.addEventListener('abort', () => this.#answer(waiter, null), { once: true });
+      this.#check();
+    });
+  }
+
+  /** Starts the clock of a loan whose batch is about to be sent. */
+  begin(loan: Loan, lendMs: Millis, record: RecordFailure): void {
+    this.#check();
+    loan.terms = { lendMs, record };
+    loan.expiresAt = this.#now + lendMs;
+    this.#heardOf(loan);
+    if (lendMs < CHECK_MS) this.#check();
+  }
+
+  /** Ends a loan without a failure. */
+  release(loan: Loan): void {
+    this.#end(loan);
+    this.#check();
+  }
+
+  /** Ends a loan whose partition has lost values. Its callers would otherwise only get that error, because it's the furthest behind. */
+  releaseUnreadable(loan: Loan): void {
+    const { partition } = loan;
+    if (partition.partitionCount > 1)
+      this.#pauses.set(partition.index, { state: stateOf(partition), until: this.#now + UNREADABLE_MS });
+    this.release(loan);
+  }
+
+  /** Called when the connection that holds a loan has closed. */
+  hungUp(loan: Loan): void {
+    const { partition, borrower } = loan;
+    if (this.#loans.get(partition.index) !== loan || loan.terms === null) return;
+    loan.hasHungUp = true;
+    loan.vanishesAt = this.#now + (borrower.id === null ? 0 : RECONNECT_MS);
+    // This is the only way in which a caller without an id can return a batch, so only a repeat looks like a crash.
+    if (borrower.id === null && this.#hangUps.get(partition.index) !== partition.etag) {
+      this.#hangUps.set(partition.index, partition.etag);
+      this.#end(loan);
+    }
+    this.#check();
+  }
+
+  /** Returns false if there is no such loan. */
+  renew(id: string): boolean {
+    const loan = this.#loanWith(id);
+    if (loan === undefined || loan.terms === null) return false;
+    this.#heardOf(loan);
+    return true;
+  }
+
+  /** Ends the loan or the wait with this id. Returns false if there is neither. */
+  giveBack(id: string): boolean {
+    const waiter = [...this.#waiters].find(({ borrower }) => borrower.id === id);
+    const loan = this.#loanWith(id);
+    if (waiter !== undefined) this.#answer(waiter, null);
+    if (loan !== undefined) this.release(loan);
+    return waiter !== undefined || loan !== undefined;
+  }
+
+  get #now(): Millis {
+    return this.#options.node.now();
+  }
+
+  #loanWith(id: string): Loan | undefined {
+    return [...this.#loans.values()].find(({ borrower }) => borrower.id === id);
+  }
+
+  #heardOf(loan: Loan): void {
+    if (loan.borrower.id !== null) loan.vanishesAt = this.#now + RENEW_WITHIN_MS;
+    loan.hasHungUp = false;
+  }
+
+  async #watch(): Promise<void> {
+    do {
+      await this.#row.nextChange(CHECK_MS, this.#options.closing);
+      this.#check();
+    } while (this.#waiters.size + this.#loans.size + this.#pauses.size + this.#hangUps.size > 0);
+    this.#options.onIdle();
+  }
+
+  #check(): void {
+    const { node, group, closing } = this.#options;
+    const now = this.#now;
+    const isActive = !closing.aborted && node.group(group.name) === group && isLending(group, node.id);
+    const partitions = (isActive && this.#row.current?.partitions) || [];
+    this.#excusePause(now);
+    for (const loan of this.#loans.values()) {
+      if (partitions[loan.partition.index]?.etag !== loan.partition.etag) this.#end(loan);
+      else if (now >= dueAt(loan)) void this.#takeBack(loan, now);
+    }
+    for (const [index, etag] of this.#hangUps) if (partitions[index]?.etag !== etag) this.#hangUps.delete(index);
+    this.#updatePauses(partitions, now);
+    this.#lend(partitions, now);
+    for (const waiter of this.#waiters) if (partitions.length === 0 || now >= waiter.endsAt) this.#answer(waiter, null);
+    this.#checkedAt = now;
+    this.#setTimer(now);
+  }
+
+  #lend(partitions: readonly Partition[], now: Millis): void {
+    const { workers } = this.#options;
+    let partition = this.#nextOf(partitions, now);
+    for (const waiter of this.#waiters) {
+      const { borrower, reserved } = waiter;
+      if (reserved !== null && this.#loans.get(reserved.partition.index) !== reserved) waiter.reserved = null;
+      if (waiter.reserved === null) {
+        if (partition === undefined || workers.loansOf(borrower).some(({ isExclusive }) => isExclusive)) continue;
+        waiter.reserved = new Loan(partition, borrower);
+        this.#loans.set(partition.index, waiter.reserved);
+        workers.add(waiter.reserved);
+        partition = this.#nextOf(partitions, now);
+      }
+      if (!waiter.reserved.isExclusive || workers.loansOf(borrower).length <= 1) this.#answer(waiter, waiter.reserved);
+    }
+  }
+
+  /** The time in which this process didn't run must not count against its callers, because it couldn't hear them. */
+  #excusePause(now: Millis): void {
+    const pausedMs = now - (this.#checkedAt ?? now);
+    if (pausedMs < CHECK_MS + LATE_MS) return;
+    for (const loan of this.#loans.values()) {
+      loan.excusedUntil = now + RENEW_WITHIN_MS + CHECK_MS;
+      loan.expiresAt += pausedMs;
+      if (!loan.hasHungUp) loan.vanishesAt += pausedMs;
+    }
+  }
+
+  async #takeBack(loan: Loan, now: Millis): Promise<void> {
+    const { terms } = loan;
+    if (terms === null) return;
+    loan.terms = null;
+    if (now < loan.excusedUntil || this.#hasLostRelay(loan)) return this.#end(loan);
+    if (now >= loan.expiresAt) await terms.record('expired', `the batch was not saved within ${terms.lendMs} ms`);
+    else {
+      const who = loan.borrower.worker === null ? 'the caller' : `the process ${loan.borrower.worker}`;
+      await terms.record(
+        'vanished',
+        `${who} ${loan.hasHungUp ? 'died or disconnected' : 'froze or was cut off'} during the batch`,
+      );
+    }
+    this.release(loan);
+  }
+
+  #hasLostRelay({ borrower: { relays } }: Loan): boolean {
+    const servers = this.#options.node.group('main')?.members.list().members ?? [];
+    return relays.some((relay) => !servers.some(({ id, live }) => id === relay && live));
+  }
+
+  /**
+   * A pause is measured from when this lender saw the failure, because the failure's own time is from another clock. That time only helps
+   * with failures that are older than the lender.
+   */
+  #updatePauses(partitions: readonly Partition[], now: Millis): void {
+    for (const [index, { state }] of this.#pauses) {
+      const partition = partitions[index];
+      if (partition === undefined || stateOf(partition) !== state) this.#pauses.delete(index);
+    }
+    for (const partition of partitions) {
+      const { index, failure } = partition;
+      if (failure === null || !hasWork(partition) || this.#pauses.has(index)) continue;
+      const ageMs = this.#checkedAt === null ? Math.abs(Date.now() - failure.wallMs) : 0;
+      this.#pauses.set(index, { state: stateOf(partition), until: now + pauseMsAfter(failure) - ageMs });
+    }
+  }
+
+  #nextOf(partitions: readonly Partition[], now: Millis): Partition | undefined {
+    const isFree = ({ index }: Partition) => !this.#loans.has(index) && now >= (this.#pauses.get(index)?.until ?? now);
+    return oldestOf(partitions.filter(isFree));
+  }
+
+  #setTimer(now: Millis): void {
+    const deadlines = [
+      ...Array.from(this.#waiters, ({ endsAt }) => endsAt),
+      ...Array.from(this.#loans.values(), dueAt),
+      ...Array.from(this.#pauses.values(), ({ until }) => until),
+    ];
+    const waitMs = deadlines.reduce((least, at) => (at > now ? Math.min(least, at - now) : least), CHECK_MS);
+    clearTimeout(this.#timer);
+    if (waitMs < CHECK_MS) this.#timer = setTimeout(() => this.#check(), Math.ceil(waitMs));
+  }
+
+  #answer(waiter: Waiter, loan: Loan | null): void {
+    if (!this.#waiters.delete(waiter)) return;
+    if (loan === null && waiter.reserved !== null) this.#end(waiter.reserved);
+    waiter.resolve(loan);
+  }
+
+  #end(loan: Loan): void {
+    if (this.#loans.get(loan.partition.index) === loan) this.#loans.delete(loan.partition.index);
+    this.#options.workers.delete(loan);
+    loan.resolveEnded();
+  }
+}
+
+function dueAt({ expiresAt, vanishesAt }: Loan): Millis {
+  return Math.min(expiresAt, vanishesAt);
+}
+
+/** Returns a text that changes when the partition is saved, fails, or is reset in any way. */
+function stateOf({ etag, instance, dropped, failure }: Partition): string {
+  return `${etag} ${instance} ${dropped} ${failure?.size} ${failure?.attempts}`;
+}

@@ -1,0 +1,40 @@
+// Each job of a partitioned consumer is handled or set aside exactly once, each stream stays in order, and some process always continues,
+// although jobs throw, hang and crash, and workers die and freeze in the middle of a batch.
+import { Jobs, work } from '../../cluster/jobs.js';
+import { pause } from '../../cluster/node-process.js';
+import type { Workload } from '../scene.js';
+
+/** Longer than a loan lasts without renewals, so that some workers return when they've been replaced. */
+const FROZEN_MS_MAX = 14_000;
+
+export const queue: Workload = async (scene) => {
+  const { random, story } = scene;
+  const { world } = scene.simulation;
+  const jobs = new Jobs(random, (holds, message) => scene.check(holds, message));
+  /** If it's set, the next worker that gets a batch is frozen for good. */
+  let frozen: (() => void) | null = null;
+
+  const during = async (client: string): Promise<void> => {
+    const fault = scene.isBusy ? random.below(30) : -1;
+    if (fault === 0) await scene.die(client);
+    if (fault === 1 || frozen !== null) {
+      const process = scene.process(client);
+      story.add('fault', `${client} is frozen in a batch`);
+      process.pause();
+      if (frozen === null) world.after(random.below(FROZEN_MS_MAX), () => process.resume(), world.test);
+      else world.after(0, frozen, world.test);
+      frozen = null;
+    }
+    await pause(random.below(100));
+  };
+  for (const client of ['worker-1', 'worker-2', 'worker-3'])
+    scene.background(client, (paxmesh) =>
+      work(paxmesh, { crash: () => scene.die(client), during: () => during(client) }),
+    );
+  scene.clients(2, 'producer', (paxmesh) => jobs.add(paxmesh));
+  await scene.quiet();
+  await scene.ask(async (paxmesh) => {
+    await jobs.verify(paxmesh);
+    await jobs.verifyTakeover(paxmesh, () => new Promise((resolve) => (frozen = resolve)));
+  });
+};
