@@ -191,8 +191,7 @@ function lengthOf(texts: readonly string[]): number {
   return texts.reduce((sum, { length }) => sum + length, 0);
 }
 
-/** Yields the texts in pieces, over several turns if they are long. */
-export async function* piecesOf(texts: readonly string[], budget: WorkBudget): AsyncGenerator<string> {
+async function* piecesOf(texts: readonly string[], budget: WorkBudget): AsyncGenerator<string> {
   for (const text of texts) {
     for (let at = 0; at < text.length; ) {
       while (budget.isOver) await budget.next();

@@ -53,6 +53,8 @@ export class Borrower {
   /** Lets the client's commands continue, if they wait for the consumer's start. */
   readonly #releaseCommands: () => void;
   #unseen = 0;
+  /** Whether the last request got a batch, so that there are probably more. */
+  #isBusy = false;
 
   /** `stop` ends all waits, but not the loans. */
   constructor(requests: ConsumerRequests, name: string, wanted: NewConsumer, stop: AbortSignal) {
@@ -136,6 +138,7 @@ export class Borrower {
       const answer = await this.#request(loan, terms);
       if (answer.cursor === null) return null;
       loan.begin(answer);
+      this.#isBusy = true;
       if (!this.#stop.aborted) return loan;
       await loan.giveBack();
       return null;
@@ -154,9 +157,12 @@ export class Borrower {
   /** The response stays open during the loan, so that the node notices at once if this process dies. */
   async #request(loan: Loan, terms: Terms): Promise<Answer> {
     const { streamPrefix, machines, partitions } = this.#wanted;
+    // A local read includes this client's last save, and spares a backlog one round of messages between the nodes for each batch.
+    const read = this.#isBusy ? 'local' : undefined;
+    this.#isBusy = false;
     // The consumer can be deleted and created again with another filter.
     const expected = { streamPrefix, machines: machines?.join(), partitions };
-    const query = { name: this.#name, ...expected, ...terms, loan: loan.id, worker: this.#worker, waitMs: WAIT_MS };
+    const query = { name: this.#name, ...expected, ...terms, read, loan: loan.id, worker: this.#worker, waitMs: WAIT_MS };
     const request = { method: 'POST', path: '/batches', query, waitMs: WAIT_MS, signal: loan.hangUp } as const;
     const { nodes } = this.#requests;
     const silenceMs = WAIT_MS + ANSWER_MS;

@@ -1,18 +1,17 @@
 // The batches of consumers: show them, lend them, and renew or end their loans.
 import { Readable } from 'node:stream';
-import { setTimeout as pause } from 'node:timers/promises';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { Static } from 'typebox';
 import { RENEW_EVERY_MS } from '../../../packages/client/src/loan-times.js';
 import type { GroupApi } from '../../engine/api.js';
 import { PaxmeshError } from '../../engine/errors.js';
-import { isFull, piecesOf, sendJson } from '../../http/bodies.js';
+import { isFull, sendJson } from '../../http/bodies.js';
 import { ask } from '../../http/machine-requests.js';
 import { operations, stateRead } from '../../http/operations.js';
 import { passedOn } from '../../http/passed-on.js';
 import { outsideDeadline } from '../../http/request-rules.js';
 import { EVENTS } from '../../http/schemas/answers.js';
-import { EVENT_HEADERS, eventData } from '../../http/schemas/feed.js';
+import { EVENT_HEADERS, eventOf } from '../../http/schemas/feed.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { type Batch, nextBatch } from './batches.js';
 import { CONSUMER } from './consumers.js';
@@ -34,6 +33,8 @@ interface ReadBatch extends Batch {
 }
 
 const NO_BATCH = '{"values":[],"cursor":null}';
+/** A stream reads one piece ahead, so a batch counts as sent when no more than this is left. */
+const PIECE_BYTES = 512 * 1024;
 const AT_LENDER = { role: 'write', answeredBy: nextNodeFor } as const;
 
 export function addBatchRoutes(app: FastifyInstance, pages: SharedPages): void {
@@ -148,7 +149,7 @@ async function lend(lenders: Lenders, pages: SharedPages, request: FastifyReques
     if (loan === null) {
       const consumer = group.machines.present(CONSUMER, nameOf(request)) as Consumer | null | undefined;
       if (consumer !== undefined) existing(consumer, request);
-      return isStream ? reply.headers(EVENT_HEADERS).send(`data: ${NO_BATCH}\n\n`) : sendJson(reply, NO_BATCH);
+      return isStream ? reply.headers(EVENT_HEADERS).send(eventOf(NO_BATCH)) : sendJson(reply, NO_BATCH);
     }
     // The consumer can have been deleted and created again during the wait.
     checkExpected(loan.partition, request);
@@ -157,9 +158,11 @@ async function lend(lenders: Lenders, pages: SharedPages, request: FastifyReques
     lender.begin(loan, lendMs, recorderOf(batch, request));
     if (!isStream) return sendJson(reply, batch.json);
     const count = reply.byteCounter();
-    if (!count(batch.json.length)) throw isFull();
+    const event = eventOf(batch.json);
+    const { length } = event;
+    if (!count(length)) throw isFull();
     reply.raw.once('close', () => lender.hungUp(loan));
-    const events = eventsOf(batch.json, loan, server, () => count(-batch.json.length));
+    const events = eventsOf(event, loan, () => count(-length));
     return reply.headers(EVENT_HEADERS).send(Readable.from(events, { objectMode: false }));
   } catch (error) {
     if (loan !== null && isUnreadable(error)) lender.releaseUnreadable(loan);
@@ -186,13 +189,10 @@ function borrow(lenders: Lenders, request: FastifyRequest, reply: FastifyReply) 
 }
 
 /** Yields the batch, and then comments until the loan ends, so that proxies keep the connection open. */
-async function* eventsOf(json: string, loan: Loan, { node }: FastifyInstance, sent: () => void) {
-  yield* piecesOf([`data: ${eventData(json)}\n\n`], node.budget);
+async function* eventsOf(event: Buffer, loan: Loan, sent: () => void) {
+  for (let at = 0; at < event.length; at += PIECE_BYTES) yield event.subarray(at, at + PIECE_BYTES);
   sent();
-  const ended = new AbortController();
-  const { signal } = ended;
-  void loan.ended.then(() => ended.abort());
-  while (await pause(RENEW_EVERY_MS, true, { signal }).catch(() => false)) yield ':\n\n';
+  while (!(await loan.endsWithin(RENEW_EVERY_MS))) yield ':\n\n';
 }
 
 /** If the failure can't be committed, the next caller gets the same batch without it. */

@@ -59,9 +59,6 @@ export class Loan {
   readonly borrower: Borrower;
   /** Whether its process must have no other loan. */
   readonly isExclusive: boolean;
-  /** Resolves when another caller can get the partition. */
-  readonly ended: Promise<void>;
-  readonly resolveEnded: () => void;
   /** Null while its batch is being read, and after it was abandoned. */
   terms: { readonly lendMs: Millis; readonly record: RecordFailure } | null = null;
   expiresAt = Number.POSITIVE_INFINITY;
@@ -70,16 +67,30 @@ export class Loan {
   hasHungUp = false;
   /** This node was paused, and the caller might have given up on it. Renewals that arrive right after that can be older. */
   excusedUntil = Number.NEGATIVE_INFINITY;
+  #hasEnded = false;
+  #onEnd = (): void => undefined;
 
   constructor(partition: Partition, borrower: Borrower) {
     this.partition = partition;
     this.borrower = borrower;
     this.isExclusive = (partition.failure?.abandoned ?? 0) >= Math.max(1, borrower.attempts - 1);
-    let resolveEnded = (): void => undefined;
-    this.ended = new Promise((resolve) => {
-      resolveEnded = resolve;
+  }
+
+  /** Resolves with true as soon as another caller can get the partition, or with false after this time. Only one call can wait. */
+  endsWithin(ms: Millis): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, ms, false);
+      this.#onEnd = () => {
+        clearTimeout(timer);
+        resolve(true);
+      };
+      if (this.#hasEnded) this.#onEnd();
     });
-    this.resolveEnded = resolveEnded;
+  }
+
+  end(): void {
+    this.#hasEnded = true;
+    this.#onEnd();
   }
 }
 
@@ -347,7 +358,7 @@ export class Lender {
   #end(loan: Loan): void {
     if (this.#loans.get(loan.partition.index) === loan) this.#loans.delete(loan.partition.index);
     this.#options.workers.delete(loan);
-    loan.resolveEnded();
+    loan.end();
   }
 }
 

@@ -31,6 +31,24 @@ test('a lone event costs one commit however many copies wait, and they take turn
   await Promise.all(copies.map(({ stop }) => stop()));
 });
 
+test('a batch with line breaks in its JSON arrives whole, and so does one of several megabytes', async () => {
+  const texts = ['{\n"a":\r\n"\u0085\u2028\u2029"}', ...Array(3).fill(JSON.stringify('ä'.repeat(400_000)))];
+  const headers = { 'content-type': 'application/json' };
+  for (const body of texts)
+    await (
+      await fetch(`${site.cluster.urls[0]}/v1/groups/main/streams/text`, { method: 'POST', headers, body })
+    ).text();
+  const stop = new AbortController();
+  const received: unknown[] = [];
+  await site.paxmesh.consume('text', { streamPrefix: 'text', signal: stop.signal }, (values) => {
+    if (received.push(...values.map(({ value }) => value)) === texts.length) stop.abort();
+  });
+  assert.deepEqual(
+    received,
+    texts.map((text) => JSON.parse(text)),
+  );
+});
+
 test('a long batch stays with its process, and a dead process is replaced within a second', async () => {
   const holder = await startHolder('dead', {}, untilTold);
   const other = start('dead', {}, () => pause(1000));
