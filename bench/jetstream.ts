@@ -11,6 +11,8 @@ export interface JetStream {
   append(text: string, subject?: string): Promise<unknown>;
   /** Reads and parses the first `count` texts of the stream, or of one subject. */
   read(count: number, subject?: string): Promise<void>;
+  /** Parses the first `count` texts with a durable pull consumer, and waits for the acknowledgement of each batch. */
+  consume(count: number, batchSize: number): Promise<void>;
   /** Creates another stream on the same servers. */
   another(name: string): Promise<JetStream>;
   /** Opens a connection to the stream's leader, and calls `seen` with each text that is appended from now on. */
@@ -23,6 +25,8 @@ const STARTS_MAX = 3;
 const FETCHED_MAX = 2000;
 /** The cheapest kind of consumer. */
 const READER = { ack_policy: 'none', num_replicas: 1, mem_storage: true };
+/** Its position is replicated like the stream, and one acknowledgement covers a batch. */
+const DURABLE = { durable_name: 'durable', ack_policy: 'all' };
 
 class NoStreamError extends Error {}
 
@@ -77,30 +81,36 @@ async function startServers(processes: Processes, syncsEachWrite: boolean): Prom
     const leader = Number(cluster.leader.slice(1));
     const stream = jetstream(await open(leader), { timeout: TIMEOUT_MS });
     const manager = await stream.jetstreamManager();
+    const pull = async <Settings extends { ack_policy: string }>(
+      settings: Settings,
+      count: number,
+      batchSize: number,
+    ) => {
+      const info = await manager.consumers.add(name, settings);
+      const consumer = stream.consumers.getConsumerFromInfo(info);
+      let left = count;
+      const fetchSome = async (): Promise<true | null> => {
+        let last: { ackAck(): Promise<unknown> } | undefined;
+        for await (const message of await consumer.fetch({ max_messages: Math.min(left, batchSize), expires: 2000 })) {
+          message.json();
+          last = message;
+          left--;
+        }
+        if (settings.ack_policy !== 'none') await last?.ackAck();
+        return last !== undefined || null;
+      };
+      // A new consumer can be on another server, and then needs a moment until it's reachable.
+      while (left > 0)
+        await until(() => fetchSome().catch((error) => (error.code === 503 ? null : Promise.reject(error))), 10_000);
+      await manager.consumers.delete(name, info.name);
+    };
     return {
       children,
       another,
       append: (text, subject = 'all') => stream.publish(`${name}.${subject}`, text),
-      read: async (count, subject) => {
-        const info = await manager.consumers.add(name, { ...READER, filter_subject: subject && `${name}.${subject}` });
-        const consumer = stream.consumers.getConsumerFromInfo(info);
-        let left = count;
-        const fetchSome = async (): Promise<true | null> => {
-          const before = left;
-          for await (const message of await consumer.fetch({
-            max_messages: Math.min(left, FETCHED_MAX),
-            expires: 2000,
-          })) {
-            message.json();
-            left--;
-          }
-          return left < before || null;
-        };
-        // A new consumer can be on another server, and then needs a moment until it's reachable.
-        while (left > 0)
-          await until(() => fetchSome().catch((error) => (error.code === 503 ? null : Promise.reject(error))), 10_000);
-        await manager.consumers.delete(name, info.name);
-      },
+      read: (count, subject) =>
+        pull({ ...READER, filter_subject: subject && `${name}.${subject}` }, count, FETCHED_MAX),
+      consume: (count, batchSize) => pull(DURABLE, count, batchSize),
       follow: async (seen) => {
         const { consumers } = jetstream(await open(leader), { timeout: TIMEOUT_MS });
         const consumer = await consumers.get(name, { deliver_policy: 'new' });

@@ -1,5 +1,6 @@
 // The logs that bench/volume.ts compares, each with its own client.
 import type { ChildProcess } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Paxmesh } from '../packages/client/src/index.js';
@@ -16,6 +17,8 @@ export interface Log {
   load(category: string, stream: number, count: number): Promise<void>;
   /** Reads the first `count` values of a category. */
   replay(category: string, count: number): Promise<void>;
+  /** Passes all `count` values of a category to a new consumer that does nothing. A system without partitions ignores them. */
+  consume(category: string, count: number, batchSize: number, partitions: number): Promise<void>;
 }
 
 export interface Build extends Log {
@@ -25,6 +28,8 @@ export interface Build extends Log {
   readonly client: Paxmesh;
   /** Returns another client. */
   connect(): Paxmesh;
+  /** Returns the option for this many partitions, or none if the build is too old for it. */
+  partitionsOption(partitions: number): { readonly partitions?: number };
 }
 
 const JETSTREAM = 'JetStream';
@@ -44,6 +49,8 @@ export async function startBuild(processes: Processes, root: string, nodes: numb
   const connect = (): Paxmesh => new Client({ urls: url, timeoutMs: 120_000 });
   const client = connect();
   const categories = new Map<string, { from: number; replays: number }>();
+  const hasPartitions = existsSync(join(root, 'src/features/consumers/partition.ts'));
+  const partitionsOption = (partitions: number) => (hasPartitions ? { partitions } : {});
   return {
     name: nameOf(root),
     children,
@@ -51,6 +58,22 @@ export async function startBuild(processes: Processes, root: string, nodes: numb
     url,
     client,
     connect,
+    partitionsOption,
+    consume: async (category, count, batchSize, partitions) => {
+      const done = new AbortController();
+      const options = {
+        streamPrefix: category + INFIX,
+        batchSize,
+        signal: done.signal,
+        ...partitionsOption(partitions),
+      };
+      let seen = 0;
+      await client.consume(category, options, (values) => {
+        seen += values.length;
+        if (seen >= count) done.abort();
+      });
+      await client.consumer(category).delete();
+    },
     append: async (category, stream, value) => {
       const { instanceId } = await client.stream(category + INFIX + stream).append(value);
       if (instanceId < (categories.get(category)?.from ?? Number.POSITIVE_INFINITY))
@@ -91,6 +114,7 @@ export async function startPeers(processes: Processes): Promise<Log[]> {
       append: async (category, stream, value) => (await streamOf(category)).append(JSON.stringify(value), `${stream}`),
       load: async (category, stream, count) => (await streamOf(category)).read(count, `${stream}`),
       replay: async (category, count) => (await streamOf(category)).read(count),
+      consume: async (category, count, batchSize) => (await streamOf(category)).consume(count, batchSize),
     },
   ];
 }

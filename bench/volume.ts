@@ -19,7 +19,7 @@ const USAGE = `usage: node dist/bench/volume.js [options]
 
 Prints the servers' processor time for appending, reading and moving many values.
 
-  --only PARTS    some of batches, lone, move and projection, separated by commas
+  --only PARTS    some of batches, lone, move, backlog and projection, separated by commas
   --rounds N      default: 5
   --beside DIR    also measures another built checkout
 
@@ -36,13 +36,21 @@ const LOADS = 50;
 const WATCHES = 2000;
 const CONSUMERS = 100;
 const PROJECTION = { count: 1_000_000, batchSize: 999, appendEveryMs: 10 };
+const BACKLOG = { count: 50_000, batchSizes: [100, 1000] };
+const PARTITIONS = [1, 8];
 const MOVED_VALUES = 30_000;
 /** More than a node keeps of its log in memory. */
 const FILLER_MB = 34;
 /** New watches and consumers are idle after this time. */
 const SETTLE_MS = 1000;
 
-const PARTS: Readonly<Record<string, (processes: Processes) => Promise<void>>> = { batches, lone, move, projection };
+const PARTS: Readonly<Record<string, (processes: Processes) => Promise<void>>> = {
+  batches,
+  lone,
+  move,
+  backlog,
+  projection,
+};
 const options = parseOptions(USAGE, {
   only: { type: 'string', default: Object.keys(PARTS).join() },
   rounds: { type: 'string', default: '5' },
@@ -197,6 +205,32 @@ async function completeThrough(port: number): Promise<number | null> {
   return missingBytes === 0 ? applied : null;
 }
 
+/** A consumer whose function does nothing works off a backlog, one batch at a time, on three servers. */
+async function backlog(processes: Processes): Promise<void> {
+  const { count, batchSizes } = BACKLOG;
+  const builds = await startBuilds(processes, 3);
+  const logs = [...builds, ...(await startPeers(processes))];
+  for (const log of logs) await inParallel(count, CALLERS, (at) => log.append('backlog', at % STREAMS, SMALL.value));
+  for (const build of builds) await pushOutOfMemory(build);
+  await takeTurns(logs, async (log) => {
+    const figures: Record<string, number> = {};
+    for (const batchSize of batchSizes) {
+      for (const partitions of PARTITIONS) {
+        const start = performance.now();
+        await log.consume('backlog', count, batchSize, partitions);
+        const name = `consume in batches of ${batchSize}${inPartitions(partitions)}, µs by the clock`;
+        figures[name] = ((performance.now() - start) * 1000) / count;
+      }
+    }
+    return figures;
+  });
+  for (const { client } of builds) await client.close();
+}
+
+function inPartitions(partitions: number): string {
+  return partitions === 1 ? '' : ` from ${partitions} partitions`;
+}
+
 /** A consumer adds each event to a key of its stream, on three servers, while appends continue. */
 async function projection(processes: Processes): Promise<void> {
   const builds = await startBuilds(processes, 3);
@@ -208,21 +242,26 @@ async function projection(processes: Processes): Promise<void> {
       return transaction.commit();
     });
   }
-  const measure = async (build: Build, round: number) => ({
-    'rebuild a projection of a million events, seconds by the clock': await rebuildSeconds(build, `balance-${round}`),
-  });
+  const measure = async (build: Build, round: number) => {
+    const figures: Record<string, number> = {};
+    for (const partitions of PARTITIONS) {
+      const name = `rebuild a projection of a million events${inPartitions(partitions)}, seconds by the clock`;
+      figures[name] = await rebuildSeconds(build, `balance-${round}-${partitions}`, partitions);
+    }
+    return figures;
+  };
   await takeTurns(builds, measure, { warmsUp: false, count: Math.min(rounds, 3) });
   for (const { client } of builds) await client.close();
 }
 
-async function rebuildSeconds({ client }: Build, name: string): Promise<number> {
+async function rebuildSeconds({ client, partitionsOption }: Build, name: string, partitions: number): Promise<number> {
   const { batchSize, appendEveryMs } = PROJECTION;
   const ending = new AbortController();
   const { signal } = ending;
   const start = performance.now();
   const consuming = client.consume<typeof LONE.value>(
     name,
-    { streamPrefix: 'account/', batchSize, signal },
+    { streamPrefix: 'account/', batchSize, signal, ...partitionsOption(partitions) },
     (events, tx) => {
       for (const { stream, value } of events) tx.add(`${name}/${stream}`, value?.amount ?? 0);
     },
