@@ -40,6 +40,21 @@ describe('streams and consumers in the dashboard', () => {
     await close();
   });
 
+  it('a failing consumer shows its value, its error and its attempts, and the log shows the failure', async () => {
+    const { url } = served.node;
+    await send(url, 'PUT', '/consumers/invoices', { streamPrefix: 'invoice/', partitions: 8 });
+    await send(url, 'POST', '/streams/invoice/17', { cents: 19.99 });
+    const { page, close } = await openTab(served.browser, `${url}/#log`);
+    const { cursor, partition } = JSON.parse(await send(url, 'GET', '/batches/invoices'));
+    await send(url, 'PATCH', '/consumers/invoices', { cursor, error: 'no fractions (at revision 1 of invoice/17)' });
+    await page.getByRole('cell', { name: /invoices failed: no fractions/ }).waitFor();
+    await page.goto(`${url}/#state/consumers`);
+    const details = `Partition ${partition} fails at revision 1 of invoice/17 Value {"cents":19.99} Error no fractions Attempts 1,`;
+    await page.getByRole('row', { name: details }).getByRole('link').click();
+    await page.getByText('1 value').waitFor();
+    await close();
+  });
+
   it('the list of streams can be extended and searched, and opens a stream', async () => {
     await Promise.all(Array.from({ length: 250 }, (_, at) => append(`order/${100 + at}`)));
     const { page, close } = await openTab(served.browser, `${served.node.url}/#state/streams`);

@@ -140,7 +140,10 @@ async function lend(lenders: Lenders, pages: SharedPages, request: FastifyReques
   const isStream = headers.accept?.includes('text/event-stream') === true;
   let hasLeft = false;
   reply.raw.once('close', () => (hasLeft = true));
-  const { lender, loan } = await borrow(lenders, request, reply);
+  // A request that has waited checks its token again, as reads do, and not even an error may get past that.
+  const { lender, loan } = await borrow(lenders, request, reply).catch((error: unknown) => {
+    throw server.tokenRefusal(request) ?? error;
+  });
   try {
     const refusal = server.tokenRefusal(request);
     if (refusal !== null) throw refusal;
