@@ -78,7 +78,9 @@ export class Shell {
 
   /** Returns the output of a command that is interrupted as soon as it has printed what is expected. */
   async runUntil(command: string, expected: RegExp): Promise<string> {
-    const child = watched(spawn('bash', ['-c', `exec 2>&1\n${command}`], { ...this.#options, stdio: 'pipe', detached: true }));
+    const child = watched(
+      spawn('bash', ['-c', `exec 2>&1\n${command}`], { ...this.#options, stdio: 'pipe', detached: true }),
+    );
     try {
       return await outputUntil(child, (text) => expected.test(text.trim()));
     } finally {

@@ -21,6 +21,9 @@ export type Send<Sent, Result> = (
   limits: TimeLimits,
 ) => Promise<readonly (Result | PaxmeshError)[]>;
 
+/** Resolves to whether the waiting calls can be sent now. Otherwise it's asked again. It must not reject. */
+export type Gate = () => Promise<boolean>;
+
 interface QueueLimits {
   /** How many requests run at once. */
   readonly requestsMax: number;
@@ -39,7 +42,8 @@ export class CallQueue<Sent, Result extends object> {
   /** How many calls share a request at the moment. */
   #share: number;
   #isFlushDue = false;
-  readonly #holds = new Set<object>();
+  readonly #gates = new Set<Gate>();
+  #isAtGates = false;
   /** For each `inOrderOf`, the calls that were sent and haven't ended, oldest first. */
   readonly #unanswered = new Map<string, Set<Call<Sent, Result>>>();
 
@@ -56,16 +60,16 @@ export class CallQueue<Sent, Result extends object> {
     if (this.#calls.length - this.#next === 1) this.#flushSoon();
   }
 
-  get isHeld(): boolean {
-    return this.#holds.size > 0;
+  get hasGates(): boolean {
+    return this.#gates.size > 0;
   }
 
-  /** Sends nothing until the returned function is called, which can be done more than once. */
-  hold(): () => void {
-    const hold = {};
-    this.#holds.add(hold);
+  /** Asks `gate` before anything is sent, until the returned function is called. */
+  addGate(gate: Gate): () => void {
+    this.#gates.add(gate);
     return () => {
-      if (this.#holds.delete(hold)) this.#flushSoon();
+      this.#gates.delete(gate);
+      this.#flushSoon();
     };
   }
 
@@ -80,7 +84,24 @@ export class CallQueue<Sent, Result extends object> {
   }
 
   #flush(): void {
-    while (this.#requests < this.#limits.requestsMax && !this.isHeld) {
+    if (this.#gates.size === 0) this.#sendWaiting();
+    else if (!this.#isAtGates) void this.#passGates();
+  }
+
+  async #passGates(): Promise<void> {
+    this.#isAtGates = true;
+    while (this.#gates.size > 0 && this.#calls.some(({ isOpen }, at) => isOpen && at >= this.#next)) {
+      const asked = [...this.#gates];
+      const answers = await Promise.all(asked.map((gate) => gate()));
+      if (answers.includes(false) || [...this.#gates].some((gate) => !asked.includes(gate))) continue;
+      this.#sendWaiting();
+      break;
+    }
+    this.#isAtGates = false;
+  }
+
+  #sendWaiting(): void {
+    while (this.#requests < this.#limits.requestsMax) {
       const taken = this.#take();
       if (taken.length === 0) return;
       for (const call of taken) call.checkHistory();

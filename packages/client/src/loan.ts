@@ -2,6 +2,7 @@
 // is still alive.
 import { type Consumed, JSON_BODY } from './consumer.js';
 import { isPassing, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
+import { parse } from './exchange.js';
 import type { LoggedValue } from './follow.js';
 import { randomText } from './idempotency-keys.js';
 import { RENEW_EVERY_MS, RENEW_WITHIN_MS } from './loan-times.js';
@@ -38,7 +39,9 @@ export class Loan {
   readonly #connection = new AbortController();
   readonly #lost = new AbortController();
   #state: 'requested' | 'held' | 'over' = 'requested';
+  #json = '';
   #renewal: AbortController | null = null;
+  #returned: Promise<boolean> | null = null;
   #renewTimer: Timer;
   #loseTimer: Timer;
 
@@ -57,10 +60,20 @@ export class Loan {
     return this.#lost.signal;
   }
 
-  begin(batch: LentBatch): void {
+  /** Takes the answer to the request. Returns false if it has no batch. */
+  begin(json: string): boolean {
+    const batch = parse(json, 200) as LentBatch | { readonly cursor: null };
+    if (batch.cursor === null) return false;
     this.batch = batch;
+    this.#json = json;
     this.#state = 'held';
     this.#confirmed(clock.now());
+    return true;
+  }
+
+  /** Returns the values as they arrived, because the app's function can change those that it gets. */
+  originalValues(): LentBatch['values'] {
+    return (JSON.parse(this.#json) as LentBatch).values;
   }
 
   /** Called when the response has ended. If only a proxy has closed it, a quick renewal keeps the loan. */
@@ -77,8 +90,13 @@ export class Loan {
   }
 
   /** Ends the loan or the wait for it, without an attempt being counted. Returns whether the node knew of it. Never rejects. */
-  async giveBack(): Promise<boolean> {
+  giveBack(): Promise<boolean> {
     this.end();
+    this.#returned ??= this.#return();
+    return this.#returned;
+  }
+
+  async #return(): Promise<boolean> {
     const request = { method: 'DELETE', path: '/batches', query: this.#query, isUrgent: true } as const;
     const wasKnown = await this.#requests.send(request, { timeoutMs: RETURN_MS }).then(
       () => true,

@@ -71,6 +71,7 @@ export class Nodes {
   #gid: string | null = null;
   /** A node has answered with an error. */
   #hasRefused = false;
+  #outages = 0;
 
   constructor(options: NodesOptions) {
     this.#options = options;
@@ -101,6 +102,11 @@ export class Nodes {
   /** Whether a node has ever answered, which proves that the address is right. */
   get hasAnswered(): boolean {
     return this.#gid !== null || this.#hasRefused;
+  }
+
+  /** How often a request has met an outage. Limits such as a full store don't count, because they can last for days. */
+  get outages(): number {
+    return this.#outages;
   }
 
   /** Whether there is a faster way to send lines than HTTP. */
@@ -184,7 +190,9 @@ export class Nodes {
     const url = this.#current;
     try {
       const replies = read(await this.exchange(request, timeoutMs, wholeMs));
-      if (replies.some((reply) => isOutage(reply) || isAboutNode(reply))) this.leave(url);
+      const failed = replies.find((reply) => isOutage(reply) || isAboutNode(reply));
+      this.#count(failed);
+      if (failed !== undefined) this.leave(url);
       return replies;
     } catch (error) {
       if (isForeign(error)) this.leave(url);
@@ -200,8 +208,14 @@ export class Nodes {
     if (gid === this.#gid) this.#instance = Math.max(this.#instance, Number(headers.get('paxmesh-instance') ?? -1));
   }
 
+  #count(error: unknown): void {
+    if (isPaxmeshError(error, 'unreachable', 'no-quorum', 'catching-up', 'draining', 'proposal-timeout'))
+      this.#outages++;
+  }
+
   /** Called when a request to `url` for the history `gid` has failed. */
   #failed(url: string, gid: string | null, error: unknown): void {
+    this.#count(error);
     this.#checkCluster(url, error);
     this.#begin(newHistory(error), gid);
     if (!isPaxmeshError(error) || error.status === null || isForeign(error)) return;

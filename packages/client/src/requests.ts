@@ -71,7 +71,15 @@ export interface Requests {
   send(request: Request, options?: CallOptions): Promise<Answer>;
   readonly nodes: Pick<
     Nodes,
-    'count' | 'exchange' | 'gid' | 'hasAnswered' | 'instance' | 'membersChanged' | 'stream' | 'streamFromOne'
+    | 'count'
+    | 'exchange'
+    | 'outages'
+    | 'gid'
+    | 'hasAnswered'
+    | 'instance'
+    | 'membersChanged'
+    | 'stream'
+    | 'streamFromOne'
   >;
   readonly renewals: Renewals;
   /** Fires when the client is closed. Everything that waits or repeats calls must then stop. */

@@ -79,7 +79,10 @@ With \`Accept: text/event-stream\`, the batch is one event, and the response sta
     problems: [400, 404, 503],
     config: AT_LENDER,
     handler: async (request) => {
-      if (!lenders.find(request)?.giveBack(request.query.loan)) throw noLoan(request.query.loan, request);
+      const { group, query } = request;
+      const name = nameOf(request);
+      if (group.machines.present(CONSUMER, name) == null || !lenders.open(group, name).giveBack(query.loan))
+        throw noLoan(query.loan, request);
     },
   });
 
@@ -186,24 +189,27 @@ function borrow(lenders: Lenders, request: FastifyRequest, reply: FastifyReply) 
     if (!isLending(group, server.node.id))
       throw group.machines.isolation() ?? new PaxmeshError('catching-up', 'the master is changing; try again');
     const lender = lenders.open(group, consumer.name);
-    const waiting = lender.borrow({ id, worker, attempts, waitMs, relays }, signal);
+    const waiting = lender.borrow({ id, worker, client: request.tokenName, attempts, waitMs, relays }, signal);
     return { lender, loan: await outsideDeadline(request, waiting) };
   });
 }
 
 /** Yields the batch, and then comments until the loan ends, so that proxies keep the connection open. */
-async function* eventsOf(event: Buffer, loan: Loan, sent: () => void) {
-  for (let at = 0; at < event.length; at += PIECE_BYTES) yield event.subarray(at, at + PIECE_BYTES);
+async function* eventsOf(unsent: Buffer, loan: Loan, sent: () => void) {
+  for (; unsent.length > 0; unsent = unsent.subarray(PIECE_BYTES)) yield unsent.subarray(0, PIECE_BYTES);
+  // Even an empty view would keep the batch in memory.
+  unsent = Buffer.alloc(0);
   sent();
   while (!(await loan.endsWithin(RENEW_EVERY_MS))) yield ':\n\n';
 }
 
 /** If the failure can't be committed, the next caller gets the same batch without it. */
 function recorderOf({ first, isOneTransaction, cursor }: ReadBatch, request: FastifyRequest): RecordFailure {
-  const { group, log } = request;
+  const { group, log, server } = request;
   const batch = { op: 'fail', name: nameOf(request), cursor, ...first, isOneTransaction, divide: false };
   return async (cause, error) => {
-    if (first === null) return;
+    // A caller whose token was removed could neither save its batch nor return it.
+    if (first === null || server.tokenRefusal(request) !== null) return;
     await group.proposals
       .submit({ machine: CONSUMER, ...jsonDraft({ ...batch, cause, error }) }, {})
       .catch((err: unknown) => {

@@ -17,7 +17,8 @@
 // request on has disappeared. Proxies also close connections, so a caller whose loan has an id gets a moment to renew it over a new one.
 //
 // A crash also takes down the other batches of its process, and after a restart they would all be lent together again. So the last attempt
-// of a value that keeps being abandoned is exclusive: its process gets it when its other loans have ended, and gets nothing else meanwhile.
+// of a value that keeps being abandoned is exclusive: its process gets nothing else until that attempt has ended, and the attempt waits a
+// moment for the batches that the process already has.
 import { clearTimeout, setTimeout } from 'node:timers';
 import { RENEW_WITHIN_MS } from '../../../packages/client/src/loan-times.js';
 import type { Millis, NodeId } from '../../core/ids.js';
@@ -34,6 +35,10 @@ const CHECK_MS = 1000;
 const LATE_MS = 1000;
 /** How long a caller has to renew or return its loan after its connection has closed. */
 const RECONNECT_MS = 400;
+/** How long an exclusive loan waits for the other loans of its process, during which that process gets no new ones. */
+const EXCLUSIVE_WAIT_MS = 2000;
+const RETURNED_MS = 10_000;
+const RETURNED_MAX = 1000;
 /** How long a partition that can't be read is left out, so that the others continue. */
 const UNREADABLE_MS = 30_000;
 
@@ -43,6 +48,8 @@ export interface Borrower {
   readonly id: string | null;
   /** The name of its process, or null. */
   readonly worker: string | null;
+  /** The name of its token, so that no tenant can claim to be another one's process. */
+  readonly client: string | undefined;
   /** How often it tries a value before it sets it aside. */
   readonly attempts: number;
   readonly waitMs: Millis;
@@ -96,27 +103,31 @@ export class Loan {
 
 /** The loans of each process, from all lenders of this node. */
 export class Workers {
-  readonly #loans = new Map<string | null, Set<Loan>>();
+  readonly #loans = new Map<string, Set<Loan>>();
 
-  loansOf({ worker }: Borrower): readonly Loan[] {
-    return [...(this.#loans.get(worker) ?? [])];
+  loansOf(borrower: Borrower): readonly Loan[] {
+    return [...(this.#loans.get(keyOf(borrower)) ?? [])];
   }
 
   add(loan: Loan): void {
-    const { worker } = loan.borrower;
-    if (worker !== null) this.#loans.set(worker, (this.#loans.get(worker) ?? new Set<Loan>()).add(loan));
+    const key = keyOf(loan.borrower);
+    if (loan.borrower.worker !== null) this.#loans.set(key, (this.#loans.get(key) ?? new Set<Loan>()).add(loan));
   }
 
   delete(loan: Loan): void {
-    const { worker } = loan.borrower;
-    const loans = this.#loans.get(worker);
-    if (loans?.delete(loan) && loans.size === 0) this.#loans.delete(worker);
+    const key = keyOf(loan.borrower);
+    const loans = this.#loans.get(key);
+    if (loans?.delete(loan) && loans.size === 0) this.#loans.delete(key);
   }
+}
+
+function keyOf({ client, worker }: Borrower): string {
+  return JSON.stringify([client, worker]);
 }
 
 interface Waiter {
   readonly borrower: Borrower;
-  readonly endsAt: Millis;
+  endsAt: Millis;
   readonly resolve: (loan: Loan | null) => void;
   /** An exclusive loan that waits for the other loans of its process. */
   reserved: Loan | null;
@@ -150,6 +161,8 @@ export class Lender {
   readonly #pauses = new Map<number, Pause>();
   /** The ETag of each batch on which a caller without an id has hung up. */
   readonly #hangUps = new Map<number, string>();
+  /** Ids that were returned before their request arrived, each with the time at which it's forgotten. */
+  readonly #returned = new Map<string, Millis>();
   /** Null before the first check. */
   #checkedAt: Millis | null = null;
   #timer: NodeJS.Timeout | undefined;
@@ -165,7 +178,7 @@ export class Lender {
    * fires, if the consumer is deleted, or if this node stops lending. A loan must be passed to `begin` or `release`.
    */
   borrow(borrower: Borrower, signal: AbortSignal): Promise<Loan | null> {
-    if (signal.aborted) return Promise.resolve(null);
+    if (signal.aborted || (borrower.id !== null && this.#returned.delete(borrower.id))) return Promise.resolve(null);
     return new Promise((resolve) => {
       const waiter = { borrower, endsAt: this.#now + borrower.waitMs, resolve, reserved: null };
       this.#waiters.add(waiter);
@@ -219,13 +232,15 @@ export class Lender {
     return true;
   }
 
-  /** Ends the loan or the wait with this id. Returns false if there is neither. */
+  /** Ends the loan or the wait with this id. Returns false if there is neither, and then refuses a request that was overtaken. */
   giveBack(id: string): boolean {
     const waiter = [...this.#waiters].find(({ borrower }) => borrower.id === id);
     const loan = this.#loanWith(id);
     if (waiter !== undefined) this.#answer(waiter, null);
     if (loan !== undefined) this.release(loan);
-    return waiter !== undefined || loan !== undefined;
+    if (waiter !== undefined || loan !== undefined) return true;
+    if (this.#returned.size < RETURNED_MAX) this.#returned.set(id, this.#returned.get(id) ?? this.#now + RETURNED_MS);
+    return false;
   }
 
   get #now(): Millis {
@@ -245,7 +260,7 @@ export class Lender {
     do {
       await this.#row.nextChange(CHECK_MS, this.#options.closing);
       this.#check();
-    } while (this.#waiters.size + this.#loans.size + this.#pauses.size + this.#hangUps.size > 0);
+    } while ([this.#waiters, this.#loans, this.#pauses, this.#hangUps, this.#returned].some(({ size }) => size > 0));
     this.#options.onIdle();
   }
 
@@ -260,6 +275,7 @@ export class Lender {
       else if (now >= dueAt(loan)) void this.#takeBack(loan, now);
     }
     for (const [index, etag] of this.#hangUps) if (partitions[index]?.etag !== etag) this.#hangUps.delete(index);
+    for (const [id, until] of this.#returned) if (now >= until || !isActive) this.#returned.delete(id);
     this.#updatePauses(partitions, now);
     this.#lend(partitions, now);
     for (const waiter of this.#waiters) if (partitions.length === 0 || now >= waiter.endsAt) this.#answer(waiter, null);
@@ -278,9 +294,11 @@ export class Lender {
         waiter.reserved = new Loan(partition, borrower);
         this.#loans.set(partition.index, waiter.reserved);
         workers.add(waiter.reserved);
+        waiter.endsAt = Math.min(waiter.endsAt, now + EXCLUSIVE_WAIT_MS);
         partition = this.#nextOf(partitions, now);
       }
-      if (!waiter.reserved.isExclusive || workers.loansOf(borrower).length <= 1) this.#answer(waiter, waiter.reserved);
+      const mustWait = waiter.reserved.isExclusive && workers.loansOf(borrower).length > 1 && now < waiter.endsAt;
+      if (!mustWait) this.#answer(waiter, waiter.reserved);
     }
   }
 

@@ -153,9 +153,27 @@ test('a value that crashes its process is isolated, and set aside without being 
 });
 
 test('a crash is not blamed on the other batches of its process', async () => {
-  for (const [at, value] of [1, 1, 1, BAD, 1, 1, 1, 1].entries()) await appendEach(`bystander/${at}`, [value]);
-  await runWithCrashes('bystander', { ...setAside('bystander'), partitions: 8, concurrency: 8, attempts: 3 }, 3000);
-  assert.deepEqual([(await lettersOf('bystander')).length, await site.paxmesh.kv.get('bystander')], [1, 7]);
+  for (const attempts of [1, 3]) {
+    const name = `bystander-${attempts}`;
+    for (const [at, value] of [1, 1, 1, BAD, 1, 1, 1, 1].entries()) await appendEach(`${name}/${at}`, [value]);
+    await runWithCrashes(name, { ...setAside(name), partitions: 8, concurrency: 8, attempts }, 3000);
+    assert.deepEqual([(await lettersOf(name)).length, await site.paxmesh.kv.get(name)], [1, 7]);
+  }
+});
+
+test('neither an onError that hangs nor an error that cannot be read stops a consumer', async () => {
+  await appendEach('odd/a', [1, 2, 3]);
+  const { proxy, revoke } = Proxy.revocable({}, {});
+  revoke();
+  const thrown = [proxy, Object.assign(new Error(), { stack: Symbol() })];
+  const options = { ...setAside('odd'), attempts: 1, batchSize: 1, onError: never };
+  const { stop } = start('odd', options, ([event]) => {
+    const error = thrown[Number(event?.value) - 1];
+    if (error !== undefined) throw error;
+  });
+  await reached('odd');
+  assert.deepEqual([(await lettersOf('odd')).length, await site.paxmesh.kv.get('odd')], [2, 3]);
+  await stop();
 });
 
 test('over HTTP, an error and an expired loan count as attempts, and use up the cursor', async () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Paxmesh } from '../../../packages/client/src/index.js';
+import type { ConsumerTransaction, Paxmesh } from '../../../packages/client/src/index.js';
 import { cluster } from '../../../src/index.js';
 import { createTestNode } from '../../../src/test.js';
 import { host } from '../../embed/hosts.js';
@@ -58,6 +58,27 @@ test('a consumer from now gets a value that is proposed right after the call', a
   t.after(() => Promise.all([node.close(), running]));
   await node.consumer('log').reached(await node.propose('after'));
   assert.deepEqual(values, ['after']);
+});
+
+test('onFailure gets the value as it was appended, and a transaction keeps the values that it was given', async (t) => {
+  const node = await createTestNode();
+  const written = await node.stream('order/1').append({ cents: 5 });
+  const options = { streamPrefix: 'order/', attempts: 1, onError: () => undefined };
+  const onFailure = ({ value }: { value: unknown }, _error: Error, transaction: ConsumerTransaction) => {
+    const letter = { copy: 0, value };
+    for (letter.copy = 1; letter.copy <= 2; letter.copy++) transaction.append('failed', letter);
+  };
+  const running = node.consume<{ cents: number }>('mails', { ...options, onFailure }, ([event]) => {
+    if (event?.value) event.value.cents *= 100;
+    assert.fail();
+  });
+  t.after(() => Promise.all([node.close(), running]));
+  await node.consumer('mails').reached(written);
+  const letters = (await node.stream('failed').read()).values.map(({ value }) => value);
+  assert.deepEqual(
+    letters,
+    [1, 2].map((copy) => ({ copy, value: { cents: 5 } })),
+  );
 });
 
 test('onError can close the client', async () => {

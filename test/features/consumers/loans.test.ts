@@ -118,6 +118,14 @@ test('a process that stops while a batch is on its way to it causes no attempt',
   }
 });
 
+test('a request that its own return has overtaken gets no batch', async () => {
+  await call('PUT', '/consumers/overtaken', { streamPrefix: 'overtaken/' });
+  await appendEach('overtaken/a', [1]);
+  assert.equal((await call('DELETE', '/batches/overtaken?loan=late')).status, 404);
+  await pause(3000);
+  assert.equal((await call('POST', '/batches/overtaken?loan=late')).json.cursor, null);
+});
+
 test('a connection that a proxy closes costs neither the loan nor an attempt', async () => {
   const proxy = new AbortController();
   const cutting: typeof fetch = (url, init = {}) => {
@@ -220,6 +228,24 @@ test('outages of the cluster are no attempts, even for a function that uses it',
   await holder.stop();
 });
 
+test('a function that is late or wraps an error because the cluster is frozen has not used an attempt', async () => {
+  for (const [name, batchTimeoutMs] of Object.entries({ early: 700, late: 3000, wrapped: 60_000 })) {
+    const options = { attempts: 1, onFailure: () => undefined, batchTimeoutMs };
+    const holder = await startHolder(name, options, async () => {
+      await pause(500);
+      await site.paxmesh.kv.get('anything', { timeoutMs: 4000 }).catch((cause) => {
+        throw new Error('the customer cannot be loaded', { cause });
+      });
+    });
+    await Promise.all(site.cluster.nodes.map((node) => node.freeze()));
+    await pause(6000);
+    for (const node of site.cluster.nodes) node.thaw();
+    await reached(name);
+    assert.equal(await site.paxmesh.kv.get(name), 1, name);
+    await holder.stop();
+  }
+});
+
 test('after the master dies, batches are lent before there is a new one', async () => {
   const master = await site.cluster.master();
   const { times, stop } = start('failover');
@@ -234,7 +260,9 @@ test('after the master dies, batches are lent before there is a new one', async 
 });
 
 test('a voter that only lacks its link to the master does not lend as well', async () => {
+  await pause(30_000);
   await call('POST', '/master/transfer', { to: 'b' });
+  await pause(5000);
   await call('PUT', '/consumers/split', { streamPrefix: 'split/' });
   network.stop('a', 'b');
   network.stop('b', 'a');

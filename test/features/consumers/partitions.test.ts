@@ -94,6 +94,25 @@ test('a consumer from now gets what its client appends right after the call, eve
   }
 });
 
+test('a consumer from now gets an append if its client is closed at once, or if the cluster was down at first', async () => {
+  const { world } = simulation;
+  for (const downMs of [0, 100_000]) {
+    const name = `start-${downMs}`;
+    const downUntil = world.now + downMs;
+    const down: typeof fetch = (url, init) =>
+      world.now < downUntil ? Promise.reject(new TypeError('fetch failed')) : fetch(url, init);
+    const client = new Paxmesh({ urls: site.cluster.urls, fetch: down });
+    const running = client.consume(name, { streamPrefix: `${name}/`, from: 'now', onError: () => undefined }, () =>
+      assert.fail(),
+    );
+    if (downMs > 0) await pause(downMs - 1000);
+    const written = client.stream(`${name}/a`).append(1);
+    if (downMs > 0) await written;
+    await Promise.all([written, client.close(), running]);
+    assert.equal((await call('GET', `/batches/${name}`)).json.values.length, 1);
+  }
+});
+
 test('a partition whose values were trimmed is reported, and the others continue', async () => {
   const [old, recent] = [streamIn('trimmed', 0), streamIn('trimmed', 3)];
   await call('PUT', '/consumers/trimmed', { streamPrefix: 'trimmed/', partitions: 4 });

@@ -1,4 +1,5 @@
 // What the example of an operation needs before it can succeed. An operation that isn't listed is sent as openapi.yaml has it.
+import { randomUUID } from 'node:crypto';
 import { eventually } from '../../cluster/node-process.js';
 import type { Operation } from '../../openapi.js';
 import { call, type Site, type Variant } from './site.js';
@@ -39,7 +40,7 @@ async function withConsumer(site: Site): Promise<undefined> {
 
 /** Returns a consumer whose only batch is lent with this id. */
 async function withLoan(site: Site): Promise<Variant> {
-  const parameters = { name: 'lent', loan: 'a-random-id' };
+  const parameters = { name: 'lent', loan: randomUUID() };
   await call(site, 'DELETE G/consumers/lent', undefined, 'key-not-found');
   await call(site, 'PUT G/consumers/lent', { streamPrefix: 'lent' });
   await call(site, 'POST G/streams/lent', 1);
