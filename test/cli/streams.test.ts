@@ -2,13 +2,18 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { FastifyInstance } from 'fastify';
 import { paxmesh } from '../cluster/command.js';
 import { eventually } from '../cluster/node-process.js';
 import { host } from '../embed/hosts.js';
 import { exceedRetention, send } from '../main-group.js';
 
 async function startNode() {
-  const app = await host({}, { forceCloseConnections: true });
+  /** Each of these runs before one request with the method PATCH. */
+  const beforePatches: (() => Promise<void>)[] = [];
+  const before = (app: FastifyInstance) =>
+    app.addHook('onRequest', async ({ method }) => (method === 'PATCH' ? beforePatches.shift()?.() : undefined));
+  const app = await host({}, { forceCloseConnections: true, before });
   const url = await app.listen({ port: 0, host: '127.0.0.1' });
   await app.paxmesh.whenReady();
   const run = async (line: string): Promise<string> => {
@@ -16,7 +21,7 @@ async function startNode() {
     assert.equal(status, 0, stderr);
     return stdout;
   };
-  return { url, run };
+  return { url, run, beforePatches };
 }
 
 test('consumers are listed with their lag, and can be reset and deleted', async () => {
@@ -44,7 +49,7 @@ test('consumers are listed with their lag, and can be reset and deleted', async 
 });
 
 test('a failing value is shown with its error, and only one that has failed alone can be skipped', async () => {
-  const { url, run } = await startNode();
+  const { url, run, beforePatches } = await startNode();
   await send(url, 'PUT', '/consumers/balances', { streamPrefix: 'account/', partitions: 2 });
   // Ada is in partition 0, and Dan in partition 1.
   for (const line of ['ada 19.99', 'ada 1', 'dan 12345678901234567890']) await run(`streams append account/${line}`);
@@ -68,7 +73,10 @@ test('a failing value is shown with its error, and only one that has failed alon
   ]);
   await assert.rejects(run('consumers skip balances'), /failing in the partitions 0, 1; choose one with --partition/);
   assert.match(await run('consumers skip balances --partition 1 --json'), /^{.*"value":12345678901234567890}\n$/);
+  // A running consumer tries the value again while it's being skipped.
+  beforePatches.push(() => fail(0));
   assert.match(await run('consumers skip balances'), /^balances has skipped revision 1 of account\/ada:\n{.*19.99}\n$/);
+  assert.deepEqual(beforePatches, []);
   const { values } = JSON.parse(await send(url, 'GET', '/batches/balances'));
   assert.deepEqual([values.length, values[0].revision], [1, 2]);
   assert.match(
