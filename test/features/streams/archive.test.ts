@@ -183,6 +183,7 @@ test('a reset from next neither discards a running batch, nor undoes a reset tha
   await resume(cluster, 'c');
   await send(cluster, 'consumer', { op: 'save', name: 'c', cursor });
   assert.deepEqual(await consume(cluster, 'c'), lines.slice(2));
+  lines.push(...(await append(cluster, 'later')));
   const late = await resume(cluster, 'c');
   await send(cluster, 'consumer', { op: 'reset', name: 'c', instance: 0 });
   await send(cluster, 'consumer', late);
