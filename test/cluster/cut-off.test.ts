@@ -120,6 +120,8 @@ scene('a recovered group gets new voters, and its old members drop their longer 
 scene('the founders of a group on all servers do not found it again after its recovery', '', async (servers) => {
   await servers.ask(201, 'a POST /groups', { name: 'acme' });
   await servers.ask(201, 'c PUT /groups/acme/kv/plan', { plan: 'before' });
+  // The majority for this write can be a and b, but the recovery only reads the store of c.
+  await pause(1000);
   await servers.kill('c');
   await servers.recover('c', 'acme');
   servers.cluster.node('c').start();
