@@ -33,7 +33,7 @@ interface ReadBatch extends Batch {
 }
 
 const NO_BATCH = '{"values":[],"cursor":null}';
-/** A stream reads one piece ahead, so a batch counts as sent when no more than this is left. */
+/** Batches are sent in pieces, so that their memory stays counted until the last piece has gone to the connection. */
 const PIECE_BYTES = 512 * 1024;
 const AT_LENDER = { role: 'write', answeredBy: nextNodeFor } as const;
 

@@ -1,7 +1,7 @@
 // How a partition finds the value that makes its batches fail. It's a binary search whose state is in the partition's row, so all processes
-// take part in the same search, and it survives a value that crashes each process that gets it.
+// share one search, which continues even if the bad value crashes them.
 //
-// `suspects` says that one of that many next values has made a batch fail, and each batch then only gets half of them. A batch that is saved
+// `suspects` is the number of upcoming values among which the bad one must be. The next batch gets half of them. A batch that is saved
 // leaves the other half as the suspects, and one that fails becomes the suspects itself:
 //
 //   values     1 2 3 4 5 6 7 8     suspects

@@ -19,7 +19,7 @@ export function nextNodeFor(group: GroupApi, self: NodeId, hops: number): NodeId
   return lender === self && hops === 0 ? otherVoter : lender;
 }
 
-/** The master lends, because clients already talk to it. A dead master keeps its lease for seconds, so the first reachable voter stands in. */
+/** The master lends, because clients already talk to it. A dead master keeps its lease for seconds, so the first reachable voter lends instead. */
 function lendingNode({ master, members }: GroupApi): { lender: NodeId | undefined; otherVoter?: NodeId | undefined } {
   const { node, self } = master.view();
   if (self && node !== null) return { lender: node };
