@@ -1,11 +1,11 @@
 // One loan of a batch, from the request for it until its cursor is used. While the app's function runs, it tells the node that this process
 // is still alive.
 import { type Consumed, JSON_BODY } from './consumer.js';
+import { RENEW_EVERY_MS, RENEW_WITHIN_MS } from './consumer-limits.js';
 import { isPassing, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
 import { parse } from './exchange.js';
 import type { LoggedValue } from './follow.js';
 import { randomText } from './idempotency-keys.js';
-import { RENEW_EVERY_MS, RENEW_WITHIN_MS } from './loan-times.js';
 import { clock } from './platform.js';
 import type { Requests } from './requests.js';
 import type { EncodedValue } from './value.js';

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { Static } from 'typebox';
-import { RENEW_EVERY_MS } from '../../../packages/client/src/loan-times.js';
+import { ATTEMPTS, RENEW_EVERY_MS } from '../../../packages/client/src/consumer-limits.js';
 import type { GroupApi } from '../../engine/api.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import { isFull, sendJson } from '../../http/bodies.js';
@@ -15,7 +15,7 @@ import { EVENT_HEADERS, eventOf } from '../../http/schemas/feed.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { type Batch, nextBatch } from './batches.js';
 import { CONSUMER } from './consumers.js';
-import { ATTEMPTS, narrowed } from './failures.js';
+import { narrowed } from './failures.js';
 import type { Definition } from './filters.js';
 import { Lender, type Loan, type RecordFailure, Workers } from './lender.js';
 import { isLending, nextNodeFor } from './lending-node.js';

@@ -16,11 +16,10 @@
 //
 // The search treats the values of a transaction as one, so that a short outage doesn't show half of a transfer in the results. It only
 // divides them when they have failed ATTEMPTS times together, or when the caller asks for that.
+import { ATTEMPTS } from '../../../packages/client/src/consumer-limits.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 
 export const ERROR_LENGTH_MAX = 2000;
-/** How often a transaction is tried as a whole, and what a caller is expected to allow for one value. */
-export const ATTEMPTS = 5;
 const PAUSE_MS = 1000;
 const PAUSE_MS_MAX = 60_000;
 

@@ -20,7 +20,7 @@
 // of a value that keeps being abandoned is exclusive: its process gets nothing else until that attempt has ended, and the attempt waits a
 // moment for the batches that the process already has.
 import { clearTimeout, setTimeout } from 'node:timers';
-import { RENEW_WITHIN_MS } from '../../../packages/client/src/loan-times.js';
+import { RENEW_WITHIN_MS } from '../../../packages/client/src/consumer-limits.js';
 import type { Millis, NodeId } from '../../core/ids.js';
 import type { GroupApi, NodeApi } from '../../engine/api.js';
 import { WatchedRow } from '../../http/watched-row.js';
@@ -37,6 +37,7 @@ const LATE_MS = 1000;
 const RECONNECT_MS = 400;
 /** How long an exclusive loan waits for the other loans of its process, during which that process gets no new ones. */
 const EXCLUSIVE_WAIT_MS = 2000;
+/** How long the id of a loan is remembered if its return has overtaken its request, and how many of those ids are kept. */
 const RETURNED_MS = 10_000;
 const RETURNED_MAX = 1000;
 /** How long a partition that can't be read is left out, so that the others continue. */

@@ -1,4 +1,8 @@
-// The timing of loans, on which the client and the server must agree.
+// The limits and times of consumers on which the client and the server must agree.
+
+export const PARTITIONS_MAX = 64;
+/** The default number of attempts for one value, and how often a transaction is tried as a whole at most. */
+export const ATTEMPTS = 5;
 
 /** A loan with an id ends if it isn't renewed for this long, so a frozen process is replaced within ten seconds. */
 export const RENEW_WITHIN_MS = 9000;
