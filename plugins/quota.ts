@@ -4,6 +4,10 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { PaxmeshError } from '../src/engine/errors.js';
 
 declare module 'fastify' {
+  interface FastifyContextConfig {
+    /** Its requests are neither counted nor refused. Only for routes that read and commit nothing. */
+    isFreeOfQuota?: boolean;
+  }
   interface FastifyInstance {
     /**
      * Counts another request of the same caller, for each additional command in a request. Returns quota-exceeded, or
@@ -34,5 +38,5 @@ export function quotaCheck(app: FastifyInstance, perMinute: number): (request: F
     return new PaxmeshError('quota-exceeded', detail, { retryAfterMs: Math.ceil(endsAt - now) });
   };
   app.decorate('countRequest', count);
-  return count;
+  return (request) => (request.routeOptions.config.isFreeOfQuota ? null : count(request));
 }

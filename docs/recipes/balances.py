@@ -1,9 +1,10 @@
-import itertools, os, sys, time
+import itertools, json, os, sys, time
 import requests
 
 nodes = itertools.cycle(os.environ.get("PAXMESH_URL", "http://127.0.0.1:7001").split(","))
 node = next(nodes)
 session = requests.Session()
+session.headers["Content-Type"] = "application/json"
 if "PAXMESH_TOKEN" in os.environ:
     session.headers["Authorization"] = "Bearer " + os.environ["PAXMESH_TOKEN"]
 
@@ -13,9 +14,10 @@ class Refused(Exception):
 def ask(method, path, body=None):
     """Tries the nodes in turn. Repeating a transaction is safe, because its cursor can only be used once."""
     global node
+    data = None if body is None else json.dumps(body, allow_nan=False)
     while True:
         try:
-            response = session.request(method, f"{node}/v1/groups/main/{path}", json=body, timeout=(3, 20))
+            response = session.request(method, f"{node}/v1/groups/main/{path}", data=data, timeout=(3, 20))
             # A stale cursor means that the batch was already saved or has failed, or that the consumer was reset.
             if response.ok or (response.status_code == 412 and "staleCursor" in response.json()):
                 return response

@@ -72,6 +72,7 @@ test('a failing value is shown with its error, and only one that has failed alon
     '  attempts  2, the last one TIME ago',
   ]);
   await assert.rejects(run('consumers skip balances'), /failing in the partitions 0, 1; choose one with --partition/);
+  await assert.rejects(run('consumers skip balances --partition 9'), /there is no partition 9, because the last one/);
   assert.match(await run('consumers skip balances --partition 1 --json'), /^{.*"value":12345678901234567890}\n$/);
   // A running consumer tries the value again while it's being skipped.
   beforePatches.push(() => fail(0));

@@ -30,7 +30,7 @@ test('the programs of docs/consumers.md compile strictly and print what it shows
       const paxmesh = new Paxmesh({ urls: env['PAXMESH_URL'] ?? '' });
       t.after(() => mailer.kill('SIGKILL'));
       await paxmesh.stream('mail/bad').append({ to: 'nobody' });
-      for (let at = 0; at < MAILS; at++) await paxmesh.stream(`mail/${at}`).append({ to: `${at}@example.com` });
+      for (let at = 0; at < MAILS; at++) await paxmesh.stream(`mail/€${at}`).append({ to: `${at}@example.com` });
       const consumer = paxmesh.consumer('mailer');
       await eventually('every partition has used up its attempts', async () => {
         const { failures = [] } = await consumer.status().catch(() => ({ failures: [] }));

@@ -78,6 +78,19 @@ test('copies share the batches, count each value once through kill -9, isolate a
     'it is skipped',
     async () => (await cli(['consumers', 'skip', 'balances', '--url', url])).status === 0,
   );
+  // Python reads this as infinity, which it can't send.
+  await fetch(`${url}/v1/groups/main/streams/account/ian`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: '{"amount":1e999}',
+  });
+  await eventually('the value that cannot be sent is isolated', async () =>
+    /^ValueError/.test(`${(await consumer.status()).failures[0]?.error}`),
+  );
+  await eventually(
+    'it is skipped, too',
+    async () => (await cli(['consumers', 'skip', 'balances', '--url', url])).status === 0,
+  );
   await send(url, 'DELETE', '/streams/account/bob');
   await deposit('bob', 7);
   await eventually(

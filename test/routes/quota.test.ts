@@ -30,6 +30,22 @@ test('a token above its quota is refused until the minute is over, and others ar
   await app.close();
 });
 
+test('a token above its quota can still renew and return the batch of a consumer', async () => {
+  const { app } = await serveNode({ tokens: [token('busy')], quotaPerMinute: 3 });
+  const statusOf = async (method: 'PUT' | 'POST' | 'PATCH' | 'DELETE', path: string, payload?: object) => {
+    const headers = { authorization: 'Bearer busy' };
+    return (await app.inject({ method, url: `/v1/groups/main/${path}`, headers, ...(payload && { payload }) }))
+      .statusCode;
+  };
+  await statusOf('PUT', 'consumers/mails', { streamPrefix: 'mail' });
+  await statusOf('POST', 'streams/mail', { to: 'ada' });
+  const statuses = [];
+  for (const method of ['POST', 'PATCH', 'DELETE', 'POST'] as const)
+    statuses.push(await statusOf(method, 'batches/mails?loan=some-random-id'));
+  assert.deepEqual(statuses, [200, 204, 204, 429]);
+  await app.close();
+});
+
 test('the commands of one request count one by one', async () => {
   const { app } = await serveNode({ tokens: [token('busy')], quotaPerMinute: 2 });
   const answer = await app.inject({

@@ -23,7 +23,7 @@ export function randomContent(random: Random, lastInstance: number): Content {
     name: consumer(),
     cursor: `${Math.max(lastInstance, 0)}:0:0:${random.below(2)}:${1 + random.below(3)}:${etag()}`,
   });
-  const failure = { error: 'no', isOneTransaction: false, divide: false, instanceId: 1, index: 0 };
+  const failure = { error: 'no', isOneTransaction: false, divide: false, isShared: true, instanceId: 1, index: 0 };
   const operation = () =>
     pick<() => Order>(
       () => ({ put: put() }),

@@ -16,7 +16,6 @@ export interface Terms {
   readonly limit: number;
   readonly transactionLimit: number;
   readonly lendMs: number;
-  readonly attempts: number;
 }
 
 /** How long the answer can take after the wait. */

@@ -3,6 +3,8 @@
 export const PARTITIONS_MAX = 64;
 /** The default number of attempts for one value, and how often a transaction is tried as a whole at most. */
 export const ATTEMPTS = 5;
+/** One crash proves nothing about a value, because its process might have been killed, or been frozen before it got the value. */
+export const CRASHES_MIN = 2;
 
 /** A loan with an id ends if it isn't renewed for this long, so a frozen process is replaced within ten seconds. */
 export const RENEW_WITHIN_MS = 9000;

@@ -1,5 +1,8 @@
 // One loan of a batch, from the request for it until its cursor is used. While the app's function runs, it tells the node that this process
 // is still alive.
+//
+// The node takes a missing renewal or return for a crash, but a proxy keeps passing some requests to a frozen node, where they get no answer.
+// So both are hedged: the next one is sent while the earlier ones are still waiting.
 import { type Consumed, JSON_BODY } from './consumer.js';
 import { RENEW_EVERY_MS, RENEW_WITHIN_MS } from './consumer-limits.js';
 import { isPassing, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
@@ -8,6 +11,7 @@ import type { LoggedValue } from './follow.js';
 import { randomText } from './idempotency-keys.js';
 import { clock } from './platform.js';
 import type { Requests } from './requests.js';
+import { pause } from './time.js';
 import type { EncodedValue } from './value.js';
 
 /** The answer to `POST G/batches`. */
@@ -25,8 +29,10 @@ const DISCONNECTED_MS = 50;
 /** The function is told this long before the node gives up on it. */
 const MARGIN_MS = 1000;
 const RENEWAL_MS = 4000;
+const RENEW_AGAIN_MS = 1000;
 /** Returning a batch is a courtesy that must not delay a shutdown. */
 const RETURN_MS = 1000;
+const RETURN_AGAIN_AT_MS = [250, 500, 750];
 
 type Timer = ReturnType<typeof setTimeout> | undefined;
 
@@ -40,7 +46,8 @@ export class Loan {
   readonly #lost = new AbortController();
   #state: 'requested' | 'held' | 'over' = 'requested';
   #json = '';
-  #renewal: AbortController | null = null;
+  /** Ends the renewals that are waiting for an answer. */
+  #renewals: AbortController | null = null;
   #returned: Promise<boolean> | null = null;
   #renewTimer: Timer;
   #loseTimer: Timer;
@@ -78,14 +85,16 @@ export class Loan {
 
   /** Called when the response has ended. If only a proxy has closed it, a quick renewal keeps the loan. */
   disconnected(): void {
-    if (this.#state === 'held') this.#renewAfter(DISCONNECTED_MS);
+    if (this.#state !== 'held') return;
+    // The node might have answered these before the connection closed.
+    this.#stopRenewals();
+    this.#renewAfter(DISCONNECTED_MS);
   }
 
   /** Called when the cursor was used. The node then ends the response, so the connection can be used again. */
   end(): void {
     this.#state = 'over';
-    this.#renewal?.abort();
-    clock.clearTimeout(this.#renewTimer);
+    this.#stopRenewals();
     clock.clearTimeout(this.#loseTimer);
   }
 
@@ -98,7 +107,9 @@ export class Loan {
 
   async #return(): Promise<boolean> {
     const request = { method: 'DELETE', path: '/batches', query: this.#query, isUrgent: true } as const;
-    const wasKnown = await this.#requests.send(request, { timeoutMs: RETURN_MS }).then(
+    const signal = this.hangUp;
+    const send = () => this.#requests.send(request, { timeoutMs: RETURN_MS, signal });
+    const wasKnown = await Promise.race([send(), ...RETURN_AGAIN_AT_MS.map((ms) => pause(ms, signal).then(send))]).then(
       () => true,
       () => false,
     );
@@ -123,7 +134,14 @@ export class Loan {
     return { name: this.#name, loan: this.id };
   }
 
+  #stopRenewals(): void {
+    this.#renewals?.abort();
+    this.#renewals = null;
+    clock.clearTimeout(this.#renewTimer);
+  }
+
   #confirmed(sentAt: number): void {
+    this.#stopRenewals();
     clock.clearTimeout(this.#loseTimer);
     this.#loseTimer = clock.setTimeout(() => this.#lose(), sentAt + RENEW_WITHIN_MS - MARGIN_MS - clock.now());
     this.#renewAfter(RENEW_EVERY_MS);
@@ -136,19 +154,18 @@ export class Loan {
 
   /** Keeps trying after `lost` has fired, because the node would otherwise count a crash. */
   async #renew(): Promise<void> {
-    const renewal = new AbortController();
-    const { signal } = renewal;
+    this.#renewals ??= new AbortController();
+    const { signal } = this.#renewals;
     const sentAt = clock.now();
-    this.#renewal?.abort();
-    this.#renewal = renewal;
+    this.#renewAfter(RENEW_AGAIN_MS);
     const request = { method: 'PATCH', path: '/batches', query: this.#query, isUrgent: true } as const;
     try {
       await this.#requests.send(request, { timeoutMs: RENEWAL_MS, signal });
       if (!signal.aborted) this.#confirmed(sentAt);
     } catch (error) {
-      if (signal.aborted) return;
-      if (isPassing(error)) this.#renewAfter(DISCONNECTED_MS);
-      else this.#lose();
+      if (signal.aborted || isPassing(error)) return;
+      this.#stopRenewals();
+      this.#lose();
     }
   }
 

@@ -71,7 +71,7 @@ export class Nodes {
   #gid: string | null = null;
   /** A node has answered with an error. */
   #hasRefused = false;
-  #outages = 0;
+  #lastOutage: unknown = null;
 
   constructor(options: NodesOptions) {
     this.#options = options;
@@ -104,9 +104,9 @@ export class Nodes {
     return this.#gid !== null || this.#hasRefused;
   }
 
-  /** How often a request has met an outage. Limits such as a full store don't count, because they can last for days. */
-  get outages(): number {
-    return this.#outages;
+  /** The last error after which a call had to wait and try again, such as no-quorum or that of a full store. Null if there was none. */
+  get lastOutage(): unknown {
+    return this.#lastOutage;
   }
 
   /** Whether there is a faster way to send lines than HTTP. */
@@ -191,7 +191,7 @@ export class Nodes {
     try {
       const replies = read(await this.exchange(request, timeoutMs, wholeMs));
       const failed = replies.find((reply) => isOutage(reply) || isAboutNode(reply));
-      this.#count(failed);
+      if (isPassing(failed)) this.#lastOutage = failed;
       if (failed !== undefined) this.leave(url);
       return replies;
     } catch (error) {
@@ -208,14 +208,9 @@ export class Nodes {
     if (gid === this.#gid) this.#instance = Math.max(this.#instance, Number(headers.get('paxmesh-instance') ?? -1));
   }
 
-  #count(error: unknown): void {
-    if (isPaxmeshError(error, 'unreachable', 'no-quorum', 'catching-up', 'draining', 'proposal-timeout'))
-      this.#outages++;
-  }
-
   /** Called when a request to `url` for the history `gid` has failed. */
   #failed(url: string, gid: string | null, error: unknown): void {
-    this.#count(error);
+    if (isPassing(error)) this.#lastOutage = error;
     this.#checkCluster(url, error);
     this.#begin(newHistory(error), gid);
     if (!isPaxmeshError(error) || error.status === null || isForeign(error)) return;

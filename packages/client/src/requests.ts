@@ -73,7 +73,7 @@ export interface Requests {
     Nodes,
     | 'count'
     | 'exchange'
-    | 'outages'
+    | 'lastOutage'
     | 'gid'
     | 'hasAnswered'
     | 'instance'

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { Static } from 'typebox';
-import { ATTEMPTS, RENEW_EVERY_MS } from '../../../packages/client/src/consumer-limits.js';
+import { RENEW_EVERY_MS } from '../../../packages/client/src/consumer-limits.js';
 import type { GroupApi } from '../../engine/api.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import { isFull, sendJson } from '../../http/bodies.js';
@@ -15,7 +15,7 @@ import { EVENT_HEADERS, eventOf } from '../../http/schemas/feed.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { type Batch, nextBatch } from './batches.js';
 import { CONSUMER } from './consumers.js';
-import { narrowed } from './failures.js';
+import { attemptsAgainst, narrowed } from './failures.js';
 import type { Definition } from './filters.js';
 import { Lender, type Loan, type RecordFailure, Workers } from './lender.js';
 import { isLending, nextNodeFor } from './lending-node.js';
@@ -36,6 +36,8 @@ const NO_BATCH = '{"values":[],"cursor":null}';
 /** Batches are sent in pieces, so that their memory stays counted until the last piece has gone to the connection. */
 const PIECE_BYTES = 512 * 1024;
 const AT_LENDER = { role: 'write', answeredBy: nextNodeFor } as const;
+/** If a quota refused these requests, a healthy caller would look as if it had crashed. */
+const FOR_LOAN = { ...AT_LENDER, isFreeOfQuota: true } as const;
 
 export function addBatchRoutes(app: FastifyInstance, pages: SharedPages): void {
   const on = operations(app, 'Consumers');
@@ -64,7 +66,7 @@ With \`Accept: text/event-stream\`, the batch is one event, and the response sta
     query: LoanQuery,
     answers: { 204: ['You still have the batch'] },
     problems: [400, 404, 503],
-    config: AT_LENDER,
+    config: FOR_LOAN,
     handler: async (request) => {
       if (!lenders.find(request)?.renew(request.query.loan)) throw noLoan(request.query.loan, request);
     },
@@ -77,7 +79,7 @@ With \`Accept: text/event-stream\`, the batch is one event, and the response sta
     query: LoanQuery,
     answers: { 204: ['Another caller can get the batch'] },
     problems: [400, 404, 503],
-    config: AT_LENDER,
+    config: FOR_LOAN,
     handler: async (request) => {
       const { group, query } = request;
       const name = nameOf(request);
@@ -180,7 +182,7 @@ async function lend(lenders: Lenders, pages: SharedPages, request: FastifyReques
 /** Waits up to `waitMs` for a partition. Throws key-not-found and precondition-failed, and catching-up if this node doesn't lend. */
 function borrow(lenders: Lenders, request: FastifyRequest, reply: FastifyReply) {
   const { group, server, raw } = request;
-  const { loan: id = null, worker = null, attempts = ATTEMPTS, waitMs = 0 } = request.query as Query;
+  const { loan: id = null, worker = null, waitMs = 0 } = request.query as Query;
   const { relays = [] } = passedOn.get(raw.socket) ?? {};
   return server.lifecycle.whileConnected(reply, async (signal) => {
     // Without this read, a node that is behind would lend values that were saved long ago.
@@ -189,7 +191,7 @@ function borrow(lenders: Lenders, request: FastifyRequest, reply: FastifyReply) 
     if (!isLending(group, server.node.id))
       throw group.machines.isolation() ?? new PaxmeshError('catching-up', 'the master is changing; try again');
     const lender = lenders.open(group, consumer.name);
-    const waiting = lender.borrow({ id, worker, client: request.tokenName, attempts, waitMs, relays }, signal);
+    const waiting = lender.borrow({ id, worker, client: request.tokenName, waitMs, relays }, signal);
     return { lender, loan: await outsideDeadline(request, waiting) };
   });
 }
@@ -207,11 +209,11 @@ async function* eventsOf(unsent: Buffer, loan: Loan, sent: () => void) {
 function recorderOf({ first, isOneTransaction, cursor }: ReadBatch, request: FastifyRequest): RecordFailure {
   const { group, log, server } = request;
   const batch = { op: 'fail', name: nameOf(request), cursor, ...first, isOneTransaction, divide: false };
-  return async (cause, error) => {
+  return async (abandonment) => {
     // A caller whose token was removed could neither save its batch nor return it.
     if (first === null || server.tokenRefusal(request) !== null) return;
     await group.proposals
-      .submit({ machine: CONSUMER, ...jsonDraft({ ...batch, cause, error }) }, {})
+      .submit({ machine: CONSUMER, ...jsonDraft({ ...batch, ...abandonment }) }, {})
       .catch((err: unknown) => {
         if (!(err instanceof PaxmeshError)) log.error({ err }, 'unexpected error');
       });
@@ -237,8 +239,7 @@ async function readBatch(
     throw isUnreadable(error) ? explained(error, partition) : error;
   });
   const cursor = cursorOf(partition, batch.next, batch.values.length);
-  // The attempts of a transaction aren't those of its first value.
-  const { attempts = 0, abandoned = 0 } = partition.failure?.size === batch.values.length ? partition.failure : {};
+  const { attempts, abandoned } = attemptsAgainst(partition, batch.values.length);
   const rest = JSON.stringify({ cursor, partition: partition.index, attempts, abandoned });
   return { ...batch, cursor, json: `{"values":[${batch.values.join()}],${rest.slice(1)}` };
 }

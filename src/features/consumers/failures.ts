@@ -16,7 +16,10 @@
 //
 // The search treats the values of a transaction as one, so that a short outage doesn't show half of a transfer in the results. It only
 // divides them when they have failed ATTEMPTS times together, or when the caller asks for that.
-import { ATTEMPTS } from '../../../packages/client/src/consumer-limits.js';
+//
+// A crash takes down all batches of its process, and nobody can tell which of them caused it. Such attempts are shown and cause pauses like
+// any others, but they only count against a value once it has also crashed a process that had nothing else. lender.ts arranges that.
+import { ATTEMPTS, CRASHES_MIN } from '../../../packages/client/src/consumer-limits.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 
 export const ERROR_LENGTH_MAX = 2000;
@@ -47,6 +50,8 @@ export interface Failure extends FirstValue {
   readonly attempts: number;
   /** How many of the last attempts in a row have ended without a report from the caller. */
   readonly abandoned: number;
+  /** Whether the last attempt has ended with a process that also had other batches. */
+  readonly isShared: boolean;
   readonly error: string;
   /** In milliseconds since 1970. */
   readonly wallMs: Millis;
@@ -67,20 +72,40 @@ export interface FailedBatch extends FirstValue {
   readonly isOneTransaction: boolean;
   /** Whether the caller wants that transaction to be divided now. */
   readonly divide: boolean;
+  /** See Failure. */
+  readonly isShared: boolean;
 }
+
+type Attempts = Pick<Failure, 'attempts' | 'abandoned'>;
+
+const NO_ATTEMPTS: Attempts = { attempts: 0, abandoned: 0 };
 
 export const NO_SEARCH: Search = { suspects: 0, isDivided: false, failure: null };
 
 export function afterFailure(search: Search, batch: FailedBatch, size: number, wallMs: Millis): Search {
-  const { instanceId, index, stream, revision, cause, error, isOneTransaction, divide } = batch;
-  const before = search.failure?.size === size ? search.failure : { attempts: 0, abandoned: 0 };
-  const isExhausted = divide || before.attempts + 1 >= ATTEMPTS;
+  const { instanceId, index, stream, revision, cause, error, isOneTransaction, divide, isShared } = batch;
+  const last = search.failure?.size === size ? search.failure : NO_ATTEMPTS;
+  // A batch that lives to report an error has not caused the crashes that it has shared.
+  const before = cause === 'error' ? attemptsAgainst(search, size) : last;
+  const isExhausted = divide || (!isShared && before.attempts + 1 >= ATTEMPTS);
   const isDivided = search.isDivided || (size > 1 && isOneTransaction && isExhausted);
   const canShrink = size > 1 && (isDivided || !isOneTransaction);
   const attempts = canShrink ? 0 : before.attempts + 1;
   const abandoned = canShrink || cause === 'error' ? 0 : before.abandoned + 1;
-  const failure = { instanceId, index, stream, revision, size, attempts, abandoned, error, wallMs };
+  const failure = { instanceId, index, stream, revision, size, attempts, abandoned, isShared, error, wallMs };
   return { suspects: size, isDivided, failure };
+}
+
+/** Returns the attempts that count against the next batch if it has this size. Those of a transaction aren't those of its first value. */
+export function attemptsAgainst({ failure }: Search, size: number): Attempts {
+  if (failure?.size !== size) return NO_ATTEMPTS;
+  const { attempts, abandoned, isShared } = failure;
+  return isShared ? { attempts: attempts - abandoned, abandoned: 0 } : { attempts, abandoned };
+}
+
+/** Returns whether the next batch keeps dying with others, so that it must run alone to show whose fault that is. */
+export function mustRunAlone({ failure }: Search): boolean {
+  return failure?.isShared === true && failure.abandoned >= CRASHES_MIN;
 }
 
 export function afterSave({ suspects, isDivided, failure }: Search, size: number): Search {

@@ -16,16 +16,18 @@
 // is gone, and not the way to it. It doesn't count if this node was paused or has lost its majority, or if a node that had passed the
 // request on has disappeared. Proxies also close connections, so a caller whose loan has an id gets a moment to renew it over a new one.
 //
-// A crash also takes down the other batches of its process, and after a restart they would all be lent together again. So the last attempt
-// of a value that keeps being abandoned is exclusive: its process gets nothing else until that attempt has ended, and the attempt waits a
-// moment for the batches that the process already has.
+// A crash also takes down the other batches of its process, and after a restart they would all be lent together again. So a failure says
+// whether its loan has overlapped with others, and a batch that keeps dying in company gets an exclusive loan. The partition is first claimed
+// for one process, which gets no new batches of any consumer from then on. The loan begins when that process has finished the ones it has,
+// however long they take, because an attempt beside them would prove nothing and might kill them again. That can outlast a request, so a
+// claim belongs to the process, and lasts for as long as it keeps asking.
 import { clearTimeout, setTimeout } from 'node:timers';
 import { RENEW_WITHIN_MS } from '../../../packages/client/src/consumer-limits.js';
 import type { Millis, NodeId } from '../../core/ids.js';
 import type { GroupApi, NodeApi } from '../../engine/api.js';
 import { WatchedRow } from '../../http/watched-row.js';
 import { CONSUMER } from './consumers.js';
-import { type Cause, pauseMsAfter } from './failures.js';
+import { type FailedBatch, mustRunAlone, pauseMsAfter } from './failures.js';
 import { isLending } from './lending-node.js';
 import { type Consumer, hasWork, oldestOf, type Partition } from './partition.js';
 
@@ -35,10 +37,10 @@ const CHECK_MS = 1000;
 const LATE_MS = 1000;
 /** How long a caller has to renew or return its loan after its connection has closed. */
 const RECONNECT_MS = 400;
-/** How long an exclusive loan waits for the other loans of its process, during which that process gets no new ones. */
-const EXCLUSIVE_WAIT_MS = 2000;
-/** How long the id of a loan is remembered if its return has overtaken its request, and how many of those ids are kept. */
-const RETURNED_MS = 10_000;
+/** How long a claim lasts after its process has last waited for it. */
+const CLAIM_MS = 2000;
+/** The ids of loans whose return has overtaken their request are kept up to these limits. The request can be stuck in a frozen node. */
+const RETURNED_MS = 600_000;
 const RETURNED_MAX = 1000;
 /** How long a partition that can't be read is left out, so that the others continue. */
 const UNREADABLE_MS = 30_000;
@@ -51,15 +53,13 @@ export interface Borrower {
   readonly worker: string | null;
   /** The name of its token, so that no tenant can claim to be another one's process. */
   readonly client: string | undefined;
-  /** How often it tries a value before it sets it aside. */
-  readonly attempts: number;
   readonly waitMs: Millis;
   /** The nodes that have passed its request on, and can die without it. */
   readonly relays: readonly NodeId[];
 }
 
 /** Records that a caller has abandoned its batch. Never rejects. */
-export type RecordFailure = (cause: Cause, error: string) => Promise<void>;
+export type RecordFailure = (abandonment: Pick<FailedBatch, 'cause' | 'error' | 'isShared'>) => Promise<void>;
 
 /** One partition that is reserved for a caller. Only the lender changes its members. */
 export class Loan {
@@ -67,6 +67,10 @@ export class Loan {
   readonly borrower: Borrower;
   /** Whether its process must have no other loan. */
   readonly isExclusive: boolean;
+  /** Whether its process has had another loan at the same time. */
+  isShared = false;
+  /** Set if it's only a claim, which has no batch yet. */
+  claimedUntil: Millis | null = null;
   /** Null while its batch is being read, and after it was abandoned. */
   terms: { readonly lendMs: Millis; readonly record: RecordFailure } | null = null;
   expiresAt = Number.POSITIVE_INFINITY;
@@ -81,7 +85,7 @@ export class Loan {
   constructor(partition: Partition, borrower: Borrower) {
     this.partition = partition;
     this.borrower = borrower;
-    this.isExclusive = (partition.failure?.abandoned ?? 0) >= Math.max(1, borrower.attempts - 1);
+    this.isExclusive = mustRunAlone(partition);
   }
 
   /** Resolves with true as soon as another caller can get the partition, or with false after this time. Only one call can wait. */
@@ -128,10 +132,8 @@ function keyOf({ client, worker }: Borrower): string {
 
 interface Waiter {
   readonly borrower: Borrower;
-  endsAt: Millis;
+  readonly endsAt: Millis;
   readonly resolve: (loan: Loan | null) => void;
-  /** An exclusive loan that waits for the other loans of its process. */
-  reserved: Loan | null;
 }
 
 /** A partition isn't lent before `until`, unless it changes. */
@@ -181,7 +183,7 @@ export class Lender {
   borrow(borrower: Borrower, signal: AbortSignal): Promise<Loan | null> {
     if (signal.aborted || (borrower.id !== null && this.#returned.delete(borrower.id))) return Promise.resolve(null);
     return new Promise((resolve) => {
-      const waiter = { borrower, endsAt: this.#now + borrower.waitMs, resolve, reserved: null };
+      const waiter = { borrower, endsAt: this.#now + borrower.waitMs, resolve };
       this.#waiters.add(waiter);
       signal.addEventListener('abort', () => this.#answer(waiter, null), { once: true });
       this.#check();
@@ -240,7 +242,9 @@ export class Lender {
     if (waiter !== undefined) this.#answer(waiter, null);
     if (loan !== undefined) this.release(loan);
     if (waiter !== undefined || loan !== undefined) return true;
-    if (this.#returned.size < RETURNED_MAX) this.#returned.set(id, this.#returned.get(id) ?? this.#now + RETURNED_MS);
+    const [oldest = id] = this.#returned.keys();
+    if (this.#returned.size >= RETURNED_MAX) this.#returned.delete(oldest);
+    this.#returned.set(id, this.#now + RETURNED_MS);
     return false;
   }
 
@@ -272,7 +276,8 @@ export class Lender {
     const partitions = (isActive && this.#row.current?.partitions) || [];
     this.#excusePause(now);
     for (const loan of this.#loans.values()) {
-      if (partitions[loan.partition.index]?.etag !== loan.partition.etag) this.#end(loan);
+      const isUnclaimed = loan.claimedUntil !== null && now >= loan.claimedUntil;
+      if (isUnclaimed || partitions[loan.partition.index]?.etag !== loan.partition.etag) this.#end(loan);
       else if (now >= dueAt(loan)) void this.#takeBack(loan, now);
     }
     for (const [index, etag] of this.#hangUps) if (partitions[index]?.etag !== etag) this.#hangUps.delete(index);
@@ -285,21 +290,30 @@ export class Lender {
   }
 
   #lend(partitions: readonly Partition[], now: Millis): void {
-    const { workers } = this.#options;
-    let partition = this.#nextOf(partitions, now);
+    let next = this.#nextOf(partitions, now);
     for (const waiter of this.#waiters) {
-      const { borrower, reserved } = waiter;
-      if (reserved !== null && this.#loans.get(reserved.partition.index) !== reserved) waiter.reserved = null;
-      if (waiter.reserved === null) {
-        if (partition === undefined || workers.loansOf(borrower).some(({ isExclusive }) => isExclusive)) continue;
-        waiter.reserved = new Loan(partition, borrower);
-        this.#loans.set(partition.index, waiter.reserved);
-        workers.add(waiter.reserved);
-        waiter.endsAt = Math.min(waiter.endsAt, now + EXCLUSIVE_WAIT_MS);
-        partition = this.#nextOf(partitions, now);
+      const exclusive = this.#options.workers.loansOf(waiter.borrower).find(({ isExclusive }) => isExclusive);
+      if (exclusive === undefined && next !== undefined) {
+        this.#offer(next, waiter, now);
+        next = this.#nextOf(partitions, now);
+      } else if (exclusive?.claimedUntil != null && this.#loans.get(exclusive.partition.index) === exclusive) {
+        this.#end(exclusive);
+        this.#offer(partitions[exclusive.partition.index] as Partition, waiter, now);
       }
-      const mustWait = waiter.reserved.isExclusive && workers.loansOf(borrower).length > 1 && now < waiter.endsAt;
-      if (!mustWait) this.#answer(waiter, waiter.reserved);
+    }
+  }
+
+  /** Lends a free partition, or claims it if it must run alone and the waiter's process still has other loans. */
+  #offer(partition: Partition, waiter: Waiter, now: Millis): void {
+    const { workers } = this.#options;
+    const others = workers.loansOf(waiter.borrower);
+    const loan = new Loan(partition, waiter.borrower);
+    this.#loans.set(partition.index, loan);
+    workers.add(loan);
+    if (loan.isExclusive && others.length > 0) loan.claimedUntil = now + CLAIM_MS;
+    else {
+      for (const other of others) other.isShared = loan.isShared = true;
+      this.#answer(waiter, loan);
     }
   }
 
@@ -319,13 +333,16 @@ export class Lender {
     if (terms === null) return;
     loan.terms = null;
     if (now < loan.excusedUntil || this.#hasLostRelay(loan)) return this.#end(loan);
-    if (now >= loan.expiresAt) await terms.record('expired', `the batch was not saved within ${terms.lendMs} ms`);
+    if (now >= loan.expiresAt)
+      await terms.record({
+        cause: 'expired',
+        error: `the batch was not saved within ${terms.lendMs} ms`,
+        isShared: false,
+      });
     else {
       const who = loan.borrower.worker === null ? 'the caller' : `the process ${loan.borrower.worker}`;
-      await terms.record(
-        'vanished',
-        `${who} ${loan.hasHungUp ? 'died or disconnected' : 'froze or was cut off'} during the batch`,
-      );
+      const error = `${who} ${loan.hasHungUp ? 'died or disconnected' : 'froze or was cut off'} during the batch`;
+      await terms.record({ cause: 'vanished', error, isShared: loan.isShared });
     }
     this.release(loan);
   }
@@ -369,9 +386,7 @@ export class Lender {
   }
 
   #answer(waiter: Waiter, loan: Loan | null): void {
-    if (!this.#waiters.delete(waiter)) return;
-    if (loan === null && waiter.reserved !== null) this.#end(waiter.reserved);
-    waiter.resolve(loan);
+    if (this.#waiters.delete(waiter)) waiter.resolve(loan);
   }
 
   #end(loan: Loan): void {

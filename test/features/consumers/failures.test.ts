@@ -123,14 +123,14 @@ test('batches that are too slow stay small enough afterwards', async () => {
 });
 
 /** Runs a consumer in one process at a time, which BAD kills. Another one is started after a second. Returns the number of crashes. */
-async function runWithCrashes(name: string, options: StartOptions, goodMs: number): Promise<number> {
+async function runWithCrashes(name: string, options: StartOptions, goodMs: number, badMs = 100): Promise<number> {
   const { world } = simulation;
   let crashes = 0;
   let current = null as ReturnType<typeof start> | null;
   const restart = (): void => {
     current = start(name, options, async (values) => {
       if (!values.some(({ value }) => value === BAD)) return pause(goodMs);
-      await pause(100);
+      await pause(badMs);
       crashes++;
       world.after(1000, restart, world.test);
       return current?.kill();
@@ -159,6 +159,25 @@ test('a crash is not blamed on the other batches of its process', async () => {
     await runWithCrashes(name, { ...setAside(name), partitions: 8, concurrency: 8, attempts }, 3000);
     assert.deepEqual([(await lettersOf(name)).length, await site.paxmesh.kv.get(name)], [1, 7]);
   }
+});
+
+test('a slow crash in a backlog is not blamed on the slow batches beside it', async () => {
+  await appendEach('slowly/bad', [BAD, ...Array(63).fill(1)]);
+  for (let at = 0; at < 7; at++) await appendEach(`slowly/${at}`, [1]);
+  await runWithCrashes('slowly', { ...setAside('slowly'), partitions: 8, concurrency: 8, attempts: 2 }, 9000, 8000);
+  assert.deepEqual([(await lettersOf('slowly')).length, await site.paxmesh.kv.get('slowly')], [1, 70]);
+});
+
+test('an onFailure that throws something unreadable is called again', async () => {
+  await appendEach('unreadable/a', [BAD]);
+  let calls = 0;
+  const onFailure = () => {
+    if (++calls === 1) throw Object.defineProperty({}, 'cause', { get: () => assert.fail() });
+  };
+  const { stop } = start('unreadable', { attempts: 1, onFailure }, throwIfBad);
+  await reached('unreadable');
+  assert.equal(calls, 2);
+  await stop();
 });
 
 test('neither an onError that hangs nor an error that cannot be read stops a consumer', async () => {

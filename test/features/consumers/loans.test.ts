@@ -122,7 +122,7 @@ test('a request that its own return has overtaken gets no batch', async () => {
   await call('PUT', '/consumers/overtaken', { streamPrefix: 'overtaken/' });
   await appendEach('overtaken/a', [1]);
   assert.equal((await call('DELETE', '/batches/overtaken?loan=late')).status, 404);
-  await pause(3000);
+  await pause(300_000);
   assert.equal((await call('POST', '/batches/overtaken?loan=late')).json.cursor, null);
 });
 
@@ -143,6 +143,21 @@ test('a connection that a proxy closes costs neither the loan nor an attempt', a
   await reached('proxy');
   assert.deepEqual([holder.batches, other.batches], [[[1]], []]);
   await Promise.all([holder.stop(), other.stop()]);
+});
+
+test('renewals and returns that a proxy passes to a frozen node cost neither the loan nor an attempt', async () => {
+  let requests = 0;
+  const mostlyStuck: typeof fetch = (url, init = {}) => {
+    const isOfLoan = init.method !== 'POST' && String(url).includes('/batches');
+    const isStuck = isOfLoan && ++requests % 4 !== 0;
+    return isStuck ? (untilTold(null, null, { signal: init.signal as AbortSignal }) as never) : fetch(url, init);
+  };
+  const holder = await startHolder('stuck', { client: { fetch: mostlyStuck } }, untilTold);
+  await pause(60_000);
+  assert.deepEqual([await failuresOf('stuck'), holder.batches], [[], [[1]]]);
+  await holder.stop();
+  await pause(20_000);
+  assert.deepEqual(await failuresOf('stuck'), []);
 });
 
 test('behind a proxy that buffers responses, the client borrows without keeping one open', async () => {

@@ -1,12 +1,13 @@
 // Loans of callers that name their process, in a cluster with tokens. All times are simulated.
 // only in test:all
 import assert from 'node:assert/strict';
+import { RENEW_WITHIN_MS } from '../../../packages/client/src/consumer-limits.js';
 import { Cluster } from '../../cluster/cluster.js';
 import { keeper } from '../../cluster/keeper.js';
 import { pause } from '../../cluster/node-process.js';
 import { inWorld } from '../../world/tests.js';
 
-const { after, before, simulation, test } = inWorld();
+const { after, before, test } = inWorld();
 const keep = keeper(after);
 const OPS = 'a-token-of-the-settings';
 let url = '';
@@ -41,30 +42,60 @@ async function createWithValue(name: string): Promise<void> {
   await call('POST', `/groups/main/streams/${name}`, { body: 1 });
 }
 
-/** Creates a consumer whose value was abandoned once, so that the next attempt is the last one for a caller with `attempts=2`. */
-async function createAbandoned(name: string): Promise<void> {
-  await createWithValue(name);
-  await borrow(name, 'lendMs=100');
+/** Lets one process die with the next batches of these consumers. Returns the batch of the first. */
+async function crashWith(...names: readonly string[]) {
+  const query = 'worker=doomed&waitMs=60000&loan=some-random-id';
+  const [batch] = await Promise.all(names.map((name) => borrow(name, query)));
+  await pause(RENEW_WITHIN_MS + 1000);
+  return batch;
+}
+
+/** Creates a consumer whose value has died twice beside another one. */
+async function createSuspect(name: string): Promise<void> {
+  await Promise.all([name, `beside-${name}`].map(createWithValue));
+  for (let count = 0; count < 2; count++) await crashWith(name, `beside-${name}`);
   await pause(1000);
 }
 
-test('during the last attempt of an abandoned value, its process gets nothing else, unless it has another token', async () => {
-  await Promise.all([createAbandoned('suspect'), createWithValue('bystander')]);
-  const last = await borrow('suspect', 'worker=web-1&attempts=2');
-  assert.equal(last.abandoned, 1);
+const attemptsOf = async (name: string) => (await call('GET', `/groups/main/consumers/${name}`)).failures[0].attempts;
+
+test('crashes beside other batches are shown, but only count against a value that also dies alone', async () => {
+  await createSuspect('guilty');
+  assert.equal(await attemptsOf('guilty'), 2);
+  const first = await crashWith('guilty');
+  const second = await borrow('guilty', 'waitMs=60000');
+  assert.deepEqual([first.attempts, first.abandoned, second.attempts, second.abandoned], [0, 0, 3, 3]);
+
+  const { cursor } = await borrow('beside-guilty', '');
+  await call('PATCH', '/groups/main/consumers/beside-guilty', { body: { cursor, error: 'its own' } });
+  assert.equal(await attemptsOf('beside-guilty'), 1);
+});
+
+test('while a suspect runs alone, its process gets nothing else, unless it has another token', async () => {
+  await Promise.all([createSuspect('suspect'), createWithValue('bystander')]);
+  const alone = await borrow('suspect', 'worker=web-1');
   assert.equal((await borrow('bystander', 'worker=web-1&waitMs=3000')).cursor, null);
   const ofTenant = await borrow('bystander', 'worker=web-1', await newToken('tenant'));
   assert.equal(ofTenant.values.length, 1);
-  await Promise.all([save('suspect', last), save('bystander', ofTenant)]);
+  await Promise.all([save('suspect', alone), save('bystander', ofTenant)]);
 });
 
-test('the last attempt waits for the other batches of its process, but for two seconds at most', async () => {
-  const { world } = simulation;
-  await Promise.all([createAbandoned('waiting'), createWithValue('endless')]);
-  await borrow('endless', 'worker=web-2&lendMs=3600000');
-  const askedAt = world.now;
-  const { values } = await borrow('waiting', 'worker=web-2&attempts=2&waitMs=60000');
-  assert.deepEqual([values.length, Math.round((world.now - askedAt) / 1000)], [1, 2]);
+test('a suspect waits until its process has finished its other batches, over any number of requests', async () => {
+  await Promise.all([createSuspect('waiting'), createWithValue('long'), createWithValue('next')]);
+  const long = await borrow('long', 'worker=web-2&lendMs=3600000');
+  for (let count = 0; count < 10; count++) {
+    assert.equal((await borrow('waiting', 'worker=web-2&waitMs=5000')).cursor, null);
+    assert.equal((await borrow('next', 'worker=web-2')).cursor, null);
+  }
+  await save('long', long);
+  assert.equal((await borrow('waiting', 'worker=web-2')).values.length, 1);
+});
+
+test('a process that no longer asks for a suspect leaves it to another one', async () => {
+  await Promise.all([createSuspect('left'), createWithValue('endless')]);
+  await borrow('endless', 'worker=web-3&lendMs=3600000');
+  assert.equal((await borrow('left', 'worker=web-3')).cursor, null);
+  assert.equal((await borrow('left', 'worker=web-4&waitMs=4000')).values.length, 1);
 });
 
 test('a loan whose token was removed ends without an attempt, because its caller could not return it', async () => {
