@@ -28,6 +28,7 @@ export interface LentBatch {
 const DISCONNECTED_MS = 50;
 /** The function is told this long before the node gives up on it. */
 const MARGIN_MS = 1000;
+const TICK_MS = 100;
 const RENEWAL_MS = 4000;
 const RENEW_AGAIN_MS = 1000;
 /** Returning a batch is a courtesy that must not delay a shutdown. */
@@ -143,8 +144,17 @@ export class Loan {
   #confirmed(sentAt: number): void {
     this.#stopRenewals();
     clock.clearTimeout(this.#loseTimer);
-    this.#loseTimer = clock.setTimeout(() => this.#lose(), sentAt + RENEW_WITHIN_MS - MARGIN_MS - clock.now());
+    this.#loseAfter(sentAt + RENEW_WITHIN_MS - MARGIN_MS - clock.now());
     this.#renewAfter(RENEW_EVERY_MS);
+  }
+
+  /**
+   * Counts ticks instead of time. A renewal needs several turns of the event loop, so a function that blocks each turn for a second or two
+   * would otherwise be stopped in every attempt, although its renewals reach the node.
+   */
+  #loseAfter(ms: number): void {
+    const tick = () => (ms > TICK_MS ? this.#loseAfter(ms - TICK_MS) : this.#lose('could not be renewed in time'));
+    this.#loseTimer = clock.setTimeout(tick, Math.min(ms, TICK_MS));
   }
 
   #renewAfter(ms: number): void {
@@ -165,12 +175,12 @@ export class Loan {
     } catch (error) {
       if (signal.aborted || isPassing(error)) return;
       this.#stopRenewals();
-      this.#lose();
+      this.#lose('has ended');
     }
   }
 
-  #lose(): void {
-    const message = `the loan of this batch has ended, so another process of the consumer ${this.#name} might get the same values`;
+  #lose(reason: string): void {
+    const message = `the loan of this batch ${reason}, so another process of the consumer ${this.#name} might get the same values`;
     this.#lost.abort(new PaxmeshError('aborted', message));
   }
 }

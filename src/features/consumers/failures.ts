@@ -18,7 +18,8 @@
 // divides them when they have failed ATTEMPTS times together, or when the caller asks for that.
 //
 // A crash takes down all batches of its process, and nobody can tell which of them caused it. Such attempts are shown and cause pauses like
-// any others, but they only count against a value once it has also crashed a process that had nothing else. lender.ts arranges that.
+// any others, but they only count against a value once it has also died CRASHES_MIN times in a process that had nothing else. lender.ts
+// arranges those attempts.
 import { ATTEMPTS, CRASHES_MIN } from '../../../packages/client/src/consumer-limits.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 
@@ -50,8 +51,8 @@ export interface Failure extends FirstValue {
   readonly attempts: number;
   /** How many of the last attempts in a row have ended without a report from the caller. */
   readonly abandoned: number;
-  /** Whether the last attempt has ended with a process that also had other batches. */
-  readonly isShared: boolean;
+  /** How many of those have ended with a process that also had other batches. */
+  readonly shared: number;
   readonly error: string;
   /** In milliseconds since 1970. */
   readonly wallMs: Millis;
@@ -72,40 +73,42 @@ export interface FailedBatch extends FirstValue {
   readonly isOneTransaction: boolean;
   /** Whether the caller wants that transaction to be divided now. */
   readonly divide: boolean;
-  /** See Failure. */
+  /** Whether its process has vanished with other batches, too. */
   readonly isShared: boolean;
 }
 
-type Attempts = Pick<Failure, 'attempts' | 'abandoned'>;
+type Attempts = Pick<Failure, 'attempts' | 'abandoned' | 'shared'>;
 
-const NO_ATTEMPTS: Attempts = { attempts: 0, abandoned: 0 };
+const NO_ATTEMPTS: Attempts = { attempts: 0, abandoned: 0, shared: 0 };
 
 export const NO_SEARCH: Search = { suspects: 0, isDivided: false, failure: null };
 
 export function afterFailure(search: Search, batch: FailedBatch, size: number, wallMs: Millis): Search {
   const { instanceId, index, stream, revision, cause, error, isOneTransaction, divide, isShared } = batch;
   const last = search.failure?.size === size ? search.failure : NO_ATTEMPTS;
-  // A batch that lives to report an error has not caused the crashes that it has shared.
+  // A batch that lives to report an error has probably not caused the crashes that it has shared.
   const before = cause === 'error' ? attemptsAgainst(search, size) : last;
   const isExhausted = divide || (!isShared && before.attempts + 1 >= ATTEMPTS);
   const isDivided = search.isDivided || (size > 1 && isOneTransaction && isExhausted);
   const canShrink = size > 1 && (isDivided || !isOneTransaction);
   const attempts = canShrink ? 0 : before.attempts + 1;
   const abandoned = canShrink || cause === 'error' ? 0 : before.abandoned + 1;
-  const failure = { instanceId, index, stream, revision, size, attempts, abandoned, isShared, error, wallMs };
+  const shared = abandoned === 0 ? 0 : before.shared + Number(isShared);
+  const failure = { instanceId, index, stream, revision, size, attempts, abandoned, shared, error, wallMs };
   return { suspects: size, isDivided, failure };
 }
 
 /** Returns the attempts that count against the next batch if it has this size. Those of a transaction aren't those of its first value. */
 export function attemptsAgainst({ failure }: Search, size: number): Attempts {
   if (failure?.size !== size) return NO_ATTEMPTS;
-  const { attempts, abandoned, isShared } = failure;
-  return isShared ? { attempts: attempts - abandoned, abandoned: 0 } : { attempts, abandoned };
+  const { attempts, abandoned, shared } = failure;
+  const excused = abandoned - shared < CRASHES_MIN ? shared : 0;
+  return { attempts: attempts - excused, abandoned: abandoned - excused, shared: shared - excused };
 }
 
 /** Returns whether the next batch keeps dying with others, so that it must run alone to show whose fault that is. */
 export function mustRunAlone({ failure }: Search): boolean {
-  return failure?.isShared === true && failure.abandoned >= CRASHES_MIN;
+  return failure !== null && failure.shared >= CRASHES_MIN;
 }
 
 export function afterSave({ suspects, isDivided, failure }: Search, size: number): Search {

@@ -21,6 +21,9 @@
 // for one process, which gets no new batches of any consumer from then on. The loan begins when that process has finished the ones it has,
 // however long they take, because an attempt beside them would prove nothing and might kill them again. That can outlast a request, so a
 // claim belongs to the process, and lasts for as long as it keeps asking.
+//
+// The lender only knows its own loans. It can't see what an earlier lender or another group's has lent, or code that outlives its batch.
+// That's why one crash without company isn't proof either.
 import { clearTimeout, setTimeout } from 'node:timers';
 import { RENEW_WITHIN_MS } from '../../../packages/client/src/consumer-limits.js';
 import type { Millis, NodeId } from '../../core/ids.js';

@@ -88,6 +88,31 @@ test('a function that blocks its process for longer than a loan can still save i
   await holder.stop();
 });
 
+test('a function that blocks its process in slices of two seconds keeps its loan', async () => {
+  const holder = await startHolder('slices', {}, untilTold);
+  for (let count = 0; count < 10; count++) {
+    holder.process.pause();
+    await pause(2000);
+    holder.process.resume();
+    await pause(0);
+  }
+  await pause(10_000);
+  assert.deepEqual([holder.batches, await failuresOf('slices')], [[[1]], []]);
+  await holder.stop();
+});
+
+test('a function that is stopped because the answers to its renewals are lost is reported', async () => {
+  const deaf: typeof fetch = async (url, init = {}) => {
+    const answer = await fetch(url, init);
+    const isRenewal = init.method === 'PATCH' && String(url).includes('/batches');
+    return isRenewal ? (untilTold(null, null, { signal: init.signal as AbortSignal }) as never) : answer;
+  };
+  const holder = await startHolder('deaf', { client: { fetch: deaf } }, untilTold);
+  await pause(8500);
+  assert.deepEqual([holder.errors, await failuresOf('deaf')], [['aborted'], []]);
+  await holder.stop();
+});
+
 test('closing a client saves its batch, and a function that waits for its signal leaves the batch without an attempt', async () => {
   const quick = await startHolder('closed', {}, (_values, _transaction, { signal }) =>
     pause(3000).then(() => signal.throwIfAborted()),

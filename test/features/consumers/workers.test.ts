@@ -62,9 +62,12 @@ const attemptsOf = async (name: string) => (await call('GET', `/groups/main/cons
 test('crashes beside other batches are shown, but only count against a value that also dies alone', async () => {
   await createSuspect('guilty');
   assert.equal(await attemptsOf('guilty'), 2);
-  const first = await crashWith('guilty');
-  const second = await borrow('guilty', 'waitMs=60000');
-  assert.deepEqual([first.attempts, first.abandoned, second.attempts, second.abandoned], [0, 0, 3, 3]);
+  const counts = [];
+  for (let count = 0; count < 3; count++) {
+    const { attempts, abandoned } = await crashWith('guilty');
+    counts.push(`${attempts} ${abandoned}`);
+  }
+  assert.deepEqual(counts, ['0 0', '1 1', '4 4']);
 
   const { cursor } = await borrow('beside-guilty', '');
   await call('PATCH', '/groups/main/consumers/beside-guilty', { body: { cursor, error: 'its own' } });
