@@ -345,6 +345,15 @@ describe('a client command', () => {
     assert.equal(stderr, 'paxmesh: store-unavailable: values remain (outcome: none)\n  group acme: no majority\n');
   });
 
+  test('warns that a node which has not joined yet only lists the members that it expects', async () => {
+    status = 200;
+    for (const gid of [null, '4845dff2616d5e47']) {
+      answer = JSON.stringify({ gid, version: -1, voters: 3, members: [] });
+      const { stderr } = await paxmesh(['members'], { env });
+      assert.match(stderr, gid === null ? /^this node has not joined the group yet/ : /^$/);
+    }
+  });
+
   test('names options where the API names parameters and headers', async () => {
     status = 409;
     answer = '{"code":"would-lose-quorum","detail":"add ?force=true to do it","outcome":"none"}';

@@ -1,5 +1,5 @@
 // The servers that the operator runs at the moment, whose names change during the operations.
-import type { ClusterNode, GroupStatus, MemberView } from '../../../src/engine/views.js';
+import type { ClusterNode, GroupStatus, MembersView, MemberView } from '../../../src/engine/views.js';
 import { MAIN } from '../../../src/state/system/groups.js';
 import { type NodeProcess, pause } from '../../cluster/node-process.js';
 import { describe } from '../kept-values.js';
@@ -113,10 +113,11 @@ export class Site {
     return JSON.parse((await this.insist(`GET /groups/${group}/members`)).text).members;
   }
 
-  /** Waits until `paxmesh members` shows what the operator expects. */
+  /** Waits until `paxmesh members` shows what the operator expects, without the warning of a node that hasn't joined yet. */
   untilMembers(group: string, what: string, holds: (members: readonly MemberView[]) => boolean): Promise<void> {
     return this.until(`${CATCHES_UP}: ${group} must have ${what}`, async () => {
-      const members = await this.members(group);
+      const { gid, members }: MembersView = JSON.parse((await this.insist(`GET /groups/${group}/members`)).text);
+      if (gid === null) return 'the node has not joined yet';
       return holds(members)
         ? null
         : members.map(({ id, role, lastChosen }) => `${id} ${role} at ${lastChosen}`).join(', ');
