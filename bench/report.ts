@@ -74,7 +74,8 @@ get their values from the store, not from a node's memory. Here JetStream doesn'
 ${run('volume')}
 
 A restore and a copy move about 130 MB, and include the start of a process. The projection is a consumer with a \`batchSize\` of 999, which
-writes a key for each event while appends continue.
+writes a key for each event while appends continue. The rows that begin with "consume" pass a backlog of 50,000 values to a function that
+does nothing, one batch at a time. JetStream uses a durable pull consumer for that, which has no partitions.
 
 ## Other measurements
 
