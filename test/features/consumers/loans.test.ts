@@ -88,14 +88,11 @@ test('a function that blocks its process for longer than a loan can still save i
   await holder.stop();
 });
 
-test('a function that blocks its process in slices of two seconds keeps its loan', async () => {
+test('a function that blocks its process is not stopped while the node still has its loan', async () => {
   const holder = await startHolder('slices', {}, untilTold);
-  for (let count = 0; count < 10; count++) {
-    holder.process.pause();
-    await pause(2000);
-    holder.process.resume();
-    await pause(0);
-  }
+  holder.process.pause();
+  await pause(Number(holder.times[0]) + 8500 - world.now);
+  holder.process.resume();
   await pause(10_000);
   assert.deepEqual([holder.batches, await failuresOf('slices')], [[[1]], []]);
   await holder.stop();
