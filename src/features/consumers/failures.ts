@@ -17,7 +17,7 @@
 // The search treats the values of a transaction as one, so that a short outage doesn't show half of a transfer in the results. It only
 // divides them when they have failed ATTEMPTS times together, or when the caller asks for that.
 //
-// A crash takes down all batches of its process, and nobody can tell which of them caused it. Such attempts are shown and cause pauses like
+// A crash takes down all batches of its process, so the lender can't tell which one caused it. Such attempts are shown and cause pauses like
 // any others, but they only count against a value once it has also died CRASHES_MIN times in a process that had nothing else. lender.ts
 // arranges those attempts.
 import { ATTEMPTS, CRASHES_MIN } from '../../../packages/client/src/consumer-limits.js';

@@ -17,13 +17,13 @@
 // request on has disappeared. Proxies also close connections, so a caller whose loan has an id gets a moment to renew it over a new one.
 //
 // A crash also takes down the other batches of its process, and after a restart they would all be lent together again. So a failure says
-// whether its loan has overlapped with others, and a batch that keeps dying in company gets an exclusive loan. The partition is first claimed
+// whether its loan has overlapped with others, and a batch that keeps dying with others gets an exclusive loan. The partition is first claimed
 // for one process, which gets no new batches of any consumer from then on. The loan begins when that process has finished the ones it has,
 // however long they take, because an attempt beside them would prove nothing and might kill them again. That can outlast a request, so a
 // claim belongs to the process, and lasts for as long as it keeps asking.
 //
 // The lender only knows its own loans. It can't see what an earlier lender or another group's has lent, or code that outlives its batch.
-// That's why one crash without company isn't proof either.
+// That's why a single crash of a batch that ran alone isn't proof either.
 import { clearTimeout, setTimeout } from 'node:timers';
 import { RENEW_WITHIN_MS } from '../../../packages/client/src/consumer-limits.js';
 import type { Millis, NodeId } from '../../core/ids.js';

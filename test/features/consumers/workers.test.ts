@@ -50,7 +50,7 @@ async function crashWith(...names: readonly string[]) {
   return batch;
 }
 
-/** Creates a consumer whose value has died twice beside another one. */
+/** Creates a consumer whose process has crashed twice while it also had another consumer's batch. */
 async function createSuspect(name: string): Promise<void> {
   await Promise.all([name, `beside-${name}`].map(createWithValue));
   for (let count = 0; count < 2; count++) await crashWith(name, `beside-${name}`);
