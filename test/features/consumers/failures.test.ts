@@ -114,6 +114,20 @@ test('a transaction stays whole for five attempts, and is then divided', async (
   await stop();
 });
 
+test('a transaction is not divided for a crash that it has shared with another batch', async () => {
+  for (const name of ['together', 'neighbor']) {
+    await call('PUT', `/consumers/${name}`, { streamPrefix: `${name}/` });
+    await appendAll(`${name}/a`, [1, 2, 3]);
+  }
+  const borrow = async (name: string, query = '') => (await call('POST', `/batches/${name}?waitMs=60000${query}`)).json;
+  for (let count = 0; count < 4; count++)
+    await call('PATCH', '/consumers/together', { cursor: (await borrow('together')).cursor, error: 'not now' });
+  // Neither loan is renewed.
+  for (const name of ['together', 'neighbor']) await borrow(name, `&worker=doomed&loan=${name}`);
+  const { values } = await borrow('together');
+  assert.deepEqual([(await failuresOf('together'))[0]?.attempts, values.length], [5, 3]);
+});
+
 test('batches that are too slow stay small enough afterwards', async () => {
   await Promise.all(Array.from({ length: 300 }, () => site.paxmesh.stream('slow/a').append(1)));
   const { errors, stop } = start('slow', {}, (values) => pause(1000 * values.length));

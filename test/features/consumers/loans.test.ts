@@ -12,6 +12,14 @@ const HOUR = { batchTimeoutMs: 3_600_000 };
 const untilTold = (_values: unknown, _transaction: unknown, { signal }: { signal: AbortSignal }) =>
   new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 
+/** Returns a `fetch` whose open requests for batches are closed when `cut` fires, as a proxy does when it's reloaded. */
+function cutBy(cut: AbortSignal): typeof fetch {
+  return (url, init = {}) => {
+    const willBeCut = init.method === 'POST' && String(url).includes('/batches') && !cut.aborted;
+    return fetch(url, willBeCut ? { ...init, signal: AbortSignal.any([cut, init.signal as AbortSignal]) } : init);
+  };
+}
+
 /** Starts a process that has the only value of `name`, for as long as `more` takes. */
 async function startHolder(...[name, options, more]: Parameters<typeof start>) {
   await site.cluster.master();
@@ -148,16 +156,18 @@ test('a request that its own return has overtaken gets no batch', async () => {
   assert.equal((await call('POST', '/batches/overtaken?loan=late')).json.cursor, null);
 });
 
+test('only the latest thousand returns of unknown loans are remembered', async () => {
+  await call('PUT', '/consumers/forgetful', { streamPrefix: 'forgetful/' });
+  await appendEach('forgetful/a', [1]);
+  for (let id = 0; id <= 1000; id++) await call('DELETE', `/batches/forgetful?loan=${id}`);
+  const sizes = [];
+  for (const id of [1000, 1, 0]) sizes.push((await call('POST', `/batches/forgetful?loan=${id}`)).json.values.length);
+  assert.deepEqual(sizes, [0, 0, 1]);
+});
+
 test('a connection that a proxy closes costs neither the loan nor an attempt', async () => {
   const proxy = new AbortController();
-  const cutting: typeof fetch = (url, init = {}) => {
-    const isFirstLoan = init.method === 'POST' && String(url).includes('/batches') && !proxy.signal.aborted;
-    return fetch(
-      url,
-      isFirstLoan ? { ...init, signal: AbortSignal.any([proxy.signal, init.signal as AbortSignal]) } : init,
-    );
-  };
-  const holder = await startHolder('proxy', { client: { fetch: cutting } }, () => pause(60_000));
+  const holder = await startHolder('proxy', { client: { fetch: cutBy(proxy.signal) } }, () => pause(60_000));
   const other = start('proxy');
   proxy.abort();
   await pause(30_000);
@@ -165,6 +175,21 @@ test('a connection that a proxy closes costs neither the loan nor an attempt', a
   await reached('proxy');
   assert.deepEqual([holder.batches, other.batches], [[[1]], []]);
   await Promise.all([holder.stop(), other.stop()]);
+});
+
+test('a renewal from before a proxy closed the connection does not delay the one that saves the loan', async () => {
+  const proxy = new AbortController();
+  const cutDuringRenewal: typeof fetch = async (url, init = {}) => {
+    const answer = await cutBy(proxy.signal)(url, init);
+    if (init.method !== 'PATCH' || proxy.signal.aborted) return answer;
+    proxy.abort();
+    await pause(20);
+    return answer;
+  };
+  const holder = await startHolder('crossed', { client: { fetch: cutDuringRenewal } }, untilTold);
+  await pause(30_000);
+  assert.deepEqual([proxy.signal.aborted, await failuresOf('crossed'), holder.batches], [true, [], [[1]]]);
+  await holder.stop();
 });
 
 test('renewals and returns that a proxy passes to a frozen node cost neither the loan nor an attempt', async () => {
