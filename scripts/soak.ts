@@ -7,7 +7,7 @@ import { messageOf } from '../src/base/message-of.js';
 // Turns SIGINT and SIGTERM into an exit, which ends the running check.
 import '../test/children.js';
 import { commit, fail, parseCount, parseOptions, print } from './program.js';
-import { type Check, checksOf } from './soak/checks.js';
+import { type Check, checksOf, DEFAULT_MINUTES } from './soak/checks.js';
 import { runCheck, type Verdict } from './soak/run-check.js';
 
 const USAGE = `usage: npm run soak -- [--minutes N] [--seed N] [--only TEXT] [--without-porcupine] [--list]
@@ -16,8 +16,8 @@ Runs both simulators with new seeds, every chaos scenario, the mutants, the expl
 on a busy machine and the rehearsal of a release. Fails if one of them finds a violation, doesn't finish, or can't be run.
 Needs Linux, root, Go, micromamba, and the programs that ".ci/install --soak" installs.
 
-  --minutes N          length of the pass on two cores (default 60). Each long life gets a third of the time beyond the first hour,
-                       and the searches get what the other checks leave. Nothing is left out, so a pass takes at least 50 minutes
+  --minutes N          length of the pass on two cores (default ${DEFAULT_MINUTES}). Each long life gets a third of any time beyond that,
+                       and the searches get what the other checks leave. Nothing is left out, so a pass takes at least 110 minutes
   --seed N             first seed of each search (default: a random one)
   --only TEXT          runs only the checks whose name contains the text
   --without-porcupine  doesn't check the order of the app's calls, so that Go isn't needed
@@ -38,7 +38,7 @@ interface Row {
 }
 
 const options = parseOptions(USAGE, {
-  minutes: { type: 'string', default: '60' },
+  minutes: { type: 'string', default: String(DEFAULT_MINUTES) },
   seed: { type: 'string', default: String(randomInt(1e9)) },
   only: { type: 'string', default: '' },
   'without-porcupine': { type: 'boolean', default: false },

@@ -7,7 +7,7 @@ export interface Check {
   /** A script of package.json. */
   readonly script: string;
   readonly args: readonly string[];
-  /** How long it should take on two quiet cores. */
+  /** How long it should take on two quiet cores. Its time limit is derived from this. */
   readonly minutes: number;
   /** Set if the check must fail, and print this. */
   readonly failsWith?: string;
@@ -21,16 +21,18 @@ export interface Settings {
   readonly usesPorcupine: boolean;
 }
 
+export const DEFAULT_MINUTES = 120;
 /** The time that a chaos scenario needs to start, to end its last round and to compare the results. */
 const OVERHEAD_MINUTES = 0.5;
 const SEARCH_MINUTES_MIN = 0.25;
 const SIM_SEEDS_PER_MINUTE = 220;
-const WORLD_SEEDS_PER_MINUTE = 6;
+const WORLD_SEEDS_PER_MINUTE = 2;
 /** Consecutive seeds of the world take turns with the workloads, and each soak must reach all of them. */
-const SEEDS_MIN = 30;
+const WORLD_SEEDS_MIN = 30;
+const WORLD_MINUTES_MIN = WORLD_SEEDS_MIN / WORLD_SEEDS_PER_MINUTE;
 /** The time in which a long life has each kind of incident once. */
 const LIFE_MINUTES_MIN = 4;
-/** Each of the two long lives gets this part of the time beyond the first hour. */
+/** Each of the two long lives gets this part of the time beyond the default length. */
 const LIFE_SHARE = 1 / 3;
 const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenced', 'cluster/pool'];
 
@@ -38,9 +40,9 @@ const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenc
 export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly Check[] {
   const checker = usesPorcupine ? [] : ['--without-porcupine'];
   const fixed: Check[] = [
-    { name: 'mutants of the simulator', script: 'mutants', args: [], minutes: 5 },
-    { name: 'mutants of the world', script: 'world-mutants', args: [], minutes: 5 },
-    { name: 'explorer', script: 'explore', args: [], minutes: 2.5 },
+    { name: 'mutants of the simulator', script: 'mutants', args: [], minutes: 21 },
+    { name: 'mutants of the world', script: 'world-mutants', args: [], minutes: 17 },
+    { name: 'explorer', script: 'explore', args: [], minutes: 4 },
     { name: 'explorer, with mistakes', script: 'explore', args: ['--mistakes'], minutes: 0.5 },
     redisTests('Redis 8', (directory) => fromCondaForge('redis-server', 8, directory)),
     // conda-forge has no Valkey 8.
@@ -50,15 +52,15 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
       name: 'an app on a small Redis',
       script: 'test:all',
       args: ['--no-skips', 'cluster/lasting-app'],
-      minutes: 2,
+      minutes: 3,
       prepare: () => ({ KEY_LOAD_FACTOR: '10' }),
     },
-    { name: 'tests on a busy machine', script: 'test:busy', args: ['--runs', '1'], minutes: 3 },
-    { name: 'release in Node.js 20, 22, 24', script: 'release:rehearse', args: ['--nodejs', '20,22,24'], minutes: 4 },
+    { name: 'tests on a busy machine', script: 'test:busy', args: ['--runs', '1'], minutes: 5.5 },
+    { name: 'release in Node.js 20, 22, 24', script: 'release:rehearse', args: ['--nodejs', '20,22,24'], minutes: 3.5 },
   ];
   if (usesPorcupine) {
     const args = ['app', '--plant-mistake', '--seed', String(seed), '--minutes', '5'];
-    fixed.push({ name: 'Porcupine, with a mistake', script: 'chaos', args, minutes: 1, failsWith: 'finds no order' });
+    fixed.push({ name: 'Porcupine, with a mistake', script: 'chaos', args, minutes: 0.5, failsWith: 'finds no order' });
   }
 
   const seeded = ['--seed', String(seed)];
@@ -70,15 +72,16 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
       args: [scenario, ...seeded, ...args, '--minutes', String(minutes)],
       minutes: minutes + OVERHEAD_MINUTES,
     });
-  const simulation = (name: string, script: string, seedsPerMinute: number) => (minutes: number) => ({
+  const simulation = (name: string, script: string, seedsPerMinute: number, minutes: number) => ({
     name,
     script,
-    args: [...seeded, '--count', String(Math.max(SEEDS_MIN, Math.ceil((minutes + OVERHEAD_MINUTES) * seedsPerMinute)))],
-    minutes: minutes + OVERHEAD_MINUTES,
+    // With a line for each seed, the log of a check that doesn't finish shows how far it got.
+    args: [...seeded, '--count', String(Math.ceil(minutes * seedsPerMinute)), '--verbose'],
+    minutes,
   });
   const searches = [
-    simulation('simulator', 'sim', SIM_SEEDS_PER_MINUTE),
-    simulation('world', 'world', WORLD_SEEDS_PER_MINUTE),
+    (minutes: number) => simulation('simulator', 'sim', SIM_SEEDS_PER_MINUTE, minutes + OVERHEAD_MINUTES),
+    (minutes: number) => simulation('world', 'world', WORLD_SEEDS_PER_MINUTE, minutes + WORLD_MINUTES_MIN),
     chaos('app', 'app', checker),
     chaos('app on Redis', 'app', [...checker, '--store', 'redis']),
     chaos('app on three machines', 'app', [...checker, '--namespaces']),
@@ -94,12 +97,12 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
     chaos('full Redis', 'full', ['--store', 'redis']),
     chaos('full memory', 'memory'),
   ];
-  const lifeMinutes = LIFE_MINUTES_MIN + Math.floor(LIFE_SHARE * Math.max(0, minutes - 60));
+  const lifeMinutes = LIFE_MINUTES_MIN + Math.floor(LIFE_SHARE * Math.max(0, minutes - DEFAULT_MINUTES));
   const lives = [
     chaos('long life', 'life')(lifeMinutes),
     chaos('long life of a pool', 'life', ['--pool'])(lifeMinutes),
   ];
-  const left = [...fixed, ...lives].reduce((rest, check) => rest - check.minutes, minutes);
+  const left = [...fixed, ...lives].reduce((rest, check) => rest - check.minutes, minutes - WORLD_MINUTES_MIN);
   const share = Math.max(SEARCH_MINUTES_MIN, Math.floor((4 * left) / searches.length) / 4 - OVERHEAD_MINUTES);
   return [...searches.map((search) => search(share)), ...fixed, ...lives];
 }
@@ -107,7 +110,7 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
 /** `server` returns the path of the program. .ci/run covers Redis 7. */
 function redisTests(name: string, server: (directory: string) => string): Check {
   const prepare = (directory: string) => ({ REDIS_SERVER: server(directory) });
-  return { name, script: 'test:all', args: REDIS_TESTS, minutes: 2.5, prepare };
+  return { name, script: 'test:all', args: REDIS_TESTS, minutes: 7, prepare };
 }
 
 function fromCondaForge(program: string, version: number, directory: string): string {

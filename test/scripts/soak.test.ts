@@ -29,7 +29,7 @@ test('even the shortest soak runs every simulator, mutant runner and chaos scena
 });
 
 test('the checks fill the time that was asked for', () => {
-  for (const minutes of [60, 120, 7 * 24 * 60]) {
+  for (const minutes of [120, 300, 7 * 24 * 60]) {
     const planned = checksIn(minutes).reduce((sum, check) => sum + check.minutes, 0);
     assert.ok(planned <= minutes && planned > minutes - 4, `${planned} of ${minutes} minutes`);
   }
