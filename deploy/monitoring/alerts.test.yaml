@@ -278,6 +278,43 @@ tests:
               summary: 100% of the requests have an unknown token.
               action: Compare PAXMESH_TOKENS on the nodes with the tokens of the clients.
 
+  - name: a failed command raises an alert for an hour
+    interval: 1m
+    input_series:
+      - { series: 'paxmesh_machine_last_failure_timestamp_seconds{job="p", instance="a", group="main", machine="seats"}', values: 0x119 7200x70 }
+      - { series: 'paxmesh_machine_last_failure_timestamp_seconds{job="p", instance="b", group="main", machine="seats"}', values: 0x190 }
+    alert_rule_test:
+      - eval_time: 119m
+        alertname: PaxmeshMachineFailed
+        exp_alerts: []
+      - eval_time: 122m
+        alertname: PaxmeshMachineFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, group: main, machine: seats }
+            exp_annotations:
+              summary: Machine seats in group main threw an error 2m 0s ago. Its command or timer might have been applied halfway.
+              action: Search the logs for machine-failed, which names the command and the error. Deploy a new version of the machine that handles it.
+      - eval_time: 181m
+        alertname: PaxmeshMachineFailed
+        exp_alerts: []
+
+  - name: overdue timers raise an alert, unless only a node that is behind has them
+    interval: 1m
+    input_series:
+      - { series: 'paxmesh_machine_overdue_timers{job="p", instance="a", group="main", machine="seats"}', values: 40x20 }
+      - { series: 'paxmesh_machine_overdue_timers{job="p", instance="b", group="main", machine="seats"}', values: 0x9 7x10 }
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: PaxmeshTimersOverdue
+        exp_alerts: []
+      - eval_time: 16m
+        alertname: PaxmeshTimersOverdue
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, group: main, machine: seats }
+            exp_annotations:
+              summary: Machine seats in group main has 7 overdue timers.
+              action: Run paxmesh status --group main. Timers wait without a quorum, on a full store, and if their function is too slow for their number.
+
   - name: a certificate that ends within two weeks raises an alert
     interval: 15s
     input_series:

@@ -120,6 +120,21 @@ groups:
         annotations:
           summary: '{{ with $labels.consumer }}Consumer {{ . }}{{ else }}A consumer{{ end }} in group {{ $labels.group }} has failed {{ $value }} times on the same value.'
           action: Run paxmesh consumers --group {{ $labels.group }} to see the value and its error. Deploy a fix, or pass the value with paxmesh consumers skip.
+      - alert: PaxmeshMachineFailed
+        # The counter would also rise while a restarted node replays old failures.
+        expr: time() - max by (job, group, machine) (paxmesh_machine_last_failure_timestamp_seconds) < 3600
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ with $labels.machine }}Machine {{ . }}{{ else }}A machine{{ end }} in group {{ $labels.group }} threw an error {{ $value | humanizeDuration }} ago. Its command or timer might have been applied halfway.'
+          action: Search the logs for machine-failed, which names the command and the error. Deploy a new version of the machine that handles it.
+      - alert: PaxmeshTimersOverdue
+        # A node that is catching up still has timers that have fired, so the smallest number counts.
+        expr: min by (job, group, machine) (paxmesh_machine_overdue_timers) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ with $labels.machine }}Machine {{ . }}{{ else }}A machine{{ end }} in group {{ $labels.group }} has {{ $value }} overdue timers.'
+          action: Run paxmesh status --group {{ $labels.group }}. Timers wait without a quorum, on a full store, and if their function is too slow for their number.
       - alert: PaxmeshTokensRefused
         # A few requests with a mistyped token must not wake anybody.
         expr: >-

@@ -3,6 +3,7 @@ import type { ClusterNode, GroupStatus, MemberView, NodeStatus, ReadyCheck } fro
 import { sizeOf } from '../state/retention-advice.js';
 import { CLIENT_OPTIONS, type Client, missingIn, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed, milliseconds, print, printable } from './command.js';
+import { machineLines } from './machine-lines.js';
 import { memberLine } from './member-line.js';
 import { switchLines, upgradeLines } from './upgrade-lines.js';
 
@@ -64,7 +65,7 @@ immediately if this node cannot serve anyway.`,
     for (const line of [...fullStores(nodes, node.id).map(brief), ...losses(nodes, groups), ...heldLogs(groups)])
       print(line);
     print(stateLine(nodes));
-    for (const line of [...upgradeLines(nodes), ...switchLines(groups)]) print(line);
+    for (const line of [...machineLines(groups), ...upgradeLines(nodes), ...switchLines(groups)]) print(line);
   },
 };
 

@@ -34,8 +34,9 @@ export function switchLines(groups: readonly Pick<GroupStatus, 'group' | 'machin
   return [...lines.values()];
 }
 
-function timeOf(ms: number): string {
+export function timeOf(ms: number): string {
   const seconds = Math.floor(ms / 1000);
   if (seconds < 120) return `${seconds} s`;
-  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 2 * 86_400 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`;
 }

@@ -1,6 +1,7 @@
 import type { Millis } from '../core/ids.js';
 import type { Clock } from '../engine/ports.js';
 import { systemClock } from '../engine/system-clock.js';
+import { FASTEST_CLOCK } from '../state/limits.js';
 
 /** After a longer step, a node would drop its input, as after a pause of the process. */
 export const STEP_MS_MAX = 50_000;
@@ -10,13 +11,16 @@ interface Timer {
   readonly fire: () => void;
 }
 
-/** The system clock, moved ahead. */
+/**
+ * The system clock, moved ahead. The group's time runs slower than the monotonic clock, so the wall clock is moved by as much as the
+ * group's time, and a date fires together with a timer for the same duration.
+ */
 export class MovedClock implements Clock {
   #aheadMs = 0;
   readonly #timers = new Set<Timer>();
 
   now = (): Millis => systemClock.now() + this.#aheadMs;
-  wallMs = (): Millis => systemClock.wallMs() + this.#aheadMs;
+  wallMs = (): Millis => systemClock.wallMs() + Math.floor(this.#aheadMs / FASTEST_CLOCK);
   readonly defer = systemClock.defer;
   readonly random = systemClock.random;
 

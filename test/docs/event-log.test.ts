@@ -10,7 +10,6 @@ import { promisify } from 'node:util';
 import Database from 'libsql';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import { watched } from '../children.js';
-import { CLI } from '../cluster/node-process.js';
 import { runPage } from './run-page.js';
 
 const ACCOUNTS = 7;
@@ -19,7 +18,6 @@ const EVENTS = 300;
 test('the programs of docs/event-log.md compile strictly and print what it shows, and its projection survives kill -9', () =>
   runPage('docs/event-log.md', {
     hasPrograms: true,
-    dev: [CLI, 'dev', '--machines', join(import.meta.dirname, '../../examples/seats.js')],
     afterwards: async ({ cwd, env }) => {
       const run = async (...args: string[]) => (await promisify(execFile)(process.execPath, args, { cwd, env })).stdout;
       const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, module: 'nodenext', types: ['node'] };

@@ -28,11 +28,16 @@ test('the typed machines of docs/state-machines.md compile and run', async (cont
   await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
   await promisify(execFile)(join(ROOT, 'node_modules/.bin/tsc'), ['-p', project]);
   const load = (index: number) => import(pathToFileURL(join(project, `${index}.js`)).href);
-  const [{ seats, book }, { ledger, deposit }, { holds }] = await Promise.all([load(0), load(1), load(2)]);
+  const [{ seats, book }, { ledger, deposit }, withEvents, { holds }] = await Promise.all([0, 1, 2, 3].map(load));
   await using node = await createTestNode({ machines: [seats, ledger, holds] });
   assert.deepEqual(await book(node), { result: 1, guest: 'ada' });
   assert.deepEqual(await deposit(node), { result: 50, accounts: ['ada'] });
   await node.machine('holds').propose({ type: 'hold', seat: 'A1' });
   await node.advance(600_000);
   await assert.rejects(node.machine('holds').propose({ type: 'pay', seat: 'A1' }), /has expired/);
+  await using other = await createTestNode({ machines: [withEvents.seats] });
+  const counting = withEvents.countTickets(other);
+  await other.consumer('tickets').reached(await other.machine('seats').propose({ seat: 'A1', guest: 'ada' }));
+  assert.equal(await other.kv.get('tickets/guest/ada'), 1);
+  await Promise.all([other.close(), counting]);
 });

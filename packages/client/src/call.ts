@@ -100,6 +100,8 @@ export class Call<Sent, Result extends object> {
   /** Number of attempts that were or might still be applied. */
   #uncertain = 0;
   #lastError: PaxmeshError | null = null;
+  /** The answer of an attempt that was applied, but not completed. Later attempts only wait for the rest. */
+  #committed: PaxmeshError | null = null;
 
   /** Throws if an option is wrong, or the signal has fired. `onEnd` is called before the caller gets its answer. */
   constructor(given: NewCall<Sent, Result>, context: CallContext, onEnd: (call: Call<Sent, Result>) => void) {
@@ -172,6 +174,7 @@ export class Call<Sent, Result extends object> {
       return;
     }
     this.#given.failed?.(reply);
+    if (reply.outcome === 'committed') this.#committed = reply;
     // This error comes from the log, so no other attempt can still be applied.
     if (reply.code === 'machine-failed') this.#uncertain = 0;
     else if (reply.outcome !== 'unknown') this.#uncertain -= 1;
@@ -211,7 +214,8 @@ export class Call<Sent, Result extends object> {
   /** Ends the attempts. If one of them may have been applied, the log decides the outcome. */
   #fail(error: PaxmeshError): void {
     const { idempotency } = this.#given;
-    if (idempotency.kind === 'client-key' && this.#key !== null && this.#uncertain > 0) {
+    if (this.#committed !== null) this.#reject(this.#committed);
+    else if (idempotency.kind === 'client-key' && this.#key !== null && this.#uncertain > 0) {
       void this.#settle(idempotency, this.#key, error);
     } else this.#reject(idempotency.kind === 'caller-key' ? forOwnKey(error) : error);
   }
@@ -223,7 +227,7 @@ export class Call<Sent, Result extends object> {
     const settled = await settle(key, this.endsAt - clock.now());
     // An attempt may have been answered since, or the signal has fired.
     if (this.#state !== 'settling') return;
-    if (typeof settled === 'string') this.#reject(error.withOutcome(settled));
+    if (typeof settled === 'string') this.#reject(this.#committed ?? error.withOutcome(settled));
     else if (settled instanceof PaxmeshError) this.#reject(settled);
     else this.#resolve(settled);
   }
@@ -232,7 +236,7 @@ export class Call<Sent, Result extends object> {
     const { idempotency, caller } = this.#given;
     const isUncertain = this.#uncertain > 0;
     this.#end();
-    caller.reject(aborted(signal, isUncertain ? 'unknown' : 'none'));
+    caller.reject(aborted(signal, this.#committed?.outcome ?? (isUncertain ? 'unknown' : 'none')));
     if (isUncertain && idempotency.kind === 'client-key' && idempotency.undo !== undefined && this.#key !== null) {
       void this.#undo(idempotency, this.#key);
     } else this.#releaseKey();

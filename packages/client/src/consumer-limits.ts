@@ -10,3 +10,7 @@ export const CRASHES_MIN = 2;
 export const RENEW_WITHIN_MS = 9000;
 /** How often the client renews a loan, and how often the server writes to its connection. */
 export const RENEW_EVERY_MS = 2000;
+
+/** A machine's commands don't say what it has decided, so the client and the server refuse a consumer of them with this message. */
+export const ONLY_LOG =
+  "machines of a consumer can only be ['log']; to react to your own machine, append events in its apply and consume them with streamPrefix, or follow its commands";

@@ -7,7 +7,7 @@ import { MAIN } from '../../state/system/groups.js';
 import { PROTOCOL_VARIABLE } from '../log-store.js';
 import type { GroupComponents } from './group-components.js';
 import type { CopyTracker } from './kept-log/copy-tracker.js';
-import type { MachineTimers } from './tasks/machine-timers.js';
+import type { DueWork } from './proposals/due-work.js';
 
 /** What this component uses. */
 interface Uses
@@ -21,15 +21,15 @@ interface Uses
 
 export class SystemChanges {
   readonly #group: Uses;
-  readonly #timers: MachineTimers;
+  readonly #dueWork: DueWork;
   /** The last master that subscribers were notified of, or null. */
   #knownMaster: NodeId | null = null;
   /** The lease length that the group has agreed on. */
   #leaseMs: Millis | null = null;
 
-  constructor(group: Uses, timers: MachineTimers) {
+  constructor(group: Uses, dueWork: DueWork) {
     this.#group = group;
-    this.#timers = timers;
+    this.#dueWork = dueWork;
   }
 
   /** Called at start when the state was restored from a checkpoint, before anything uses it. */
@@ -66,7 +66,7 @@ export class SystemChanges {
     const { loop, time, tracker } = this.#group;
     // The group's time stops while there is no quorum.
     time.isRunning = tracker.hasQuorum();
-    this.#timers.plan();
+    this.#dueWork.plan();
     loop.deadlines.set('tasks', 0);
   }
 

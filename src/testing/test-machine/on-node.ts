@@ -138,10 +138,11 @@ class Running {
   /** Lets the master propose the next due command, unless that is more than an hour away. */
   async fireTimer(): Promise<void> {
     const { machine } = this.#replica;
-    const { dueAtMs = null } = machine;
-    if (machine.due === undefined || dueAtMs === null || dueAtMs > 3_600_000) return;
+    const nextAtMs = () => machine.definedTimers?.nextAt('timeMs') ?? (machine.due && machine.dueAtMs) ?? null;
+    const dueAtMs = nextAtMs();
+    if (dueAtMs === null || dueAtMs > 3_600_000) return;
     await this.#until('the command of due', () => {
-      if (machine.dueAtMs !== dueAtMs) return true;
+      if (nextAtMs() !== dueAtMs) return true;
       this.#clock.advance(Math.min(Math.max(dueAtMs, 0) / 10, STEP_MS_MAX));
       return false;
     });
@@ -178,9 +179,9 @@ class Running {
   /** Returns the machine with an `apply` that compares each outcome with the first one at its position. */
   #observed(): StateMachine {
     const { machine } = this.#replica;
-    const apply: StateMachine['apply'] = (command, context) => {
+    const apply: StateMachine['apply'] = (command, context, outbox) => {
       const text = shown(command.bytes);
-      const applied = machine.apply(command, context);
+      const applied = machine.apply(command, context, outbox);
       const [position, outcome] = [`${context.instance}.${context.index}`, outcomeFrom(applied)];
       const first = this.#history.outcomes.get(position) ?? outcome;
       this.#history.outcomes.set(position, first);

@@ -13,6 +13,7 @@ import type { Clock, PeerHello } from '../../ports.js';
 import type { Admission } from '../admission.js';
 import type { MachineReports } from '../peers/machine-reports.js';
 import type { PeerTracker } from '../peers/peer-tracker.js';
+import type { DueWork } from '../proposals/due-work.js';
 import type { LeaseKeeper } from './lease-keeper.js';
 
 /** What this component uses. */
@@ -21,6 +22,7 @@ interface Uses {
   readonly isMain: boolean;
   readonly admission: Admission;
   readonly clock: Clock;
+  readonly dueWork: Pick<DueWork, 'needsTimeBefore'>;
   readonly store: LogStore;
   readonly loop: GroupLoop;
   readonly replicated: ReplicatedState;
@@ -64,11 +66,11 @@ export class IdleLease {
 
   /** Called when the lease is due for renewal. Returns false if that must be in the log. */
   ask(state: MasterState, now: Millis): boolean {
-    const { admission, loop, replicated, reports, self, tracker } = this.#group;
+    const { admission, dueWork, loop, replicated, reports, self, tracker } = this.#group;
     const open = this.#settledOpen;
     const voters = votersOf(tracker.current);
     if (open === null || tracker.liveVoters().length < voters.length) return false;
-    const isDueSoon = loop.deadlines.at('machines') < now + NEAR_RENEWALS * (this.renewBy(state) - state.startedAtMs);
+    const isDueSoon = dueWork.needsTimeBefore(now + NEAR_RENEWALS * (this.renewBy(state) - state.startedAtMs));
     const needsEntry = isDueSoon || reports.nextProtocol > replicated.protocol;
     const isIdle = this.#idleEntries >= IDLE_ENTRIES && now < this.renewBy(state) && !needsEntry;
     // Renewals alone would use up the last reserve in time.

@@ -36,6 +36,10 @@ export class GroupClock {
     return this.#clock.now() + (timeMs - this.#exactMs) * FASTEST_CLOCK;
   }
 
+  get isRunning(): boolean {
+    return this.#runsFrom !== null;
+  }
+
   /** Must be set to whether this node can reach a quorum. */
   set isRunning(isRunning: boolean) {
     if (isRunning === (this.#runsFrom !== null)) return;

@@ -11,6 +11,7 @@ import { sharedMoment } from '../../loop/deadlines.js';
 import type { GroupComponents } from '../group-components.js';
 import type { Bootstrap } from '../guards/bootstrap.js';
 import type { GroupHealth } from '../guards/group-health.js';
+import type { DueWork } from './due-work.js';
 import type { Forwarder } from './forwarder.js';
 import type { ProposalQueue } from './proposal-queue.js';
 import type { ValueBuilder } from './value-builder.js';
@@ -23,6 +24,7 @@ interface Uses
   > {
   readonly bootstrap: Bootstrap;
   readonly builder: ValueBuilder;
+  readonly dueWork: DueWork;
   /** The groups that a new cluster starts with. */
   readonly firstGroups: readonly string[];
   readonly forwarder: Forwarder;
@@ -50,13 +52,13 @@ export class NextValue {
 
   /** Returns a value to propose here, or null. */
   decide(now: Millis): Value | null {
-    const { builder, loop, queue, tracker } = this.#group;
+    const { builder, dueWork, loop, queue, tracker } = this.#group;
     const { replica } = loop;
     loop.deadlines.clear('value');
     if (replica === null) return null;
     if (replica.membership.gid === null) return this.#firstValue(replica, now);
     if (replica.canPropose && this.#hasLostInstances(replica)) return builder.sealOnly([]);
-    if (!queue.hasWork) return null;
+    if (!queue.hasWork && !dueWork.isDue(now)) return null;
     const isForwarding = this.#forward(replica, now);
     const mayPropose = replica.canPropose && tracker.hasQuorum(replica.membership);
     const value = mayPropose ? this.#waitingValue(replica, isForwarding, now) : null;
@@ -117,7 +119,8 @@ export class NextValue {
       if (mayWait) this.#waits(now);
       return null;
     }
-    this.#isBusy = now - queue.lastApplied.at <= LINGER_MS;
+    // Callers on other nodes can be waiting for the events in this value.
+    this.#isBusy = now - queue.lastApplied.at <= LINGER_MS && replicated.features.outbox.size === 0;
     time.proposed(value, timeMs);
     rounds.proposed(replica.open, value);
     return value;
