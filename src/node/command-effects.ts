@@ -41,11 +41,12 @@ export class CommandEffects {
   }
 
   /** Copies the value, so the machine can pass a part of its state. Throws WrongReturn. */
-  append(stream: unknown, value: unknown, options: { readonly metadata?: unknown } = {}): void {
+  append(stream: unknown, value: unknown, options?: { readonly metadata?: unknown }): void {
     const event = checked('append', (): MachineEvent => {
-      checkOptions(options, { metadata: true });
-      const metadata = checkMetadata(options.metadata);
-      return [keyText(stream, 'the stream'), ...encoded(value), metadata ? JSON.stringify(metadata) : null];
+      if (options !== undefined) checkOptions(options, { metadata: true });
+      const metadata = checkMetadata(options?.metadata);
+      const [encoding, text] = encoded(value);
+      return [keyText(stream, 'the stream'), encoding, text, metadata ? JSON.stringify(metadata) : null];
     });
     const [, encoding, text] = event;
     const bytes = Buffer.byteLength(text, encoding === 'base64' ? encoding : 'utf8');

@@ -22,6 +22,7 @@ import { type MemberFormat, RowFormat } from './tables/row-format.js';
 import { SortedList } from './tables/sorted-list.js';
 import { Table } from './tables/table.js';
 import type { Tables } from './tables/tables.js';
+import { bytesOfText } from './tables/text-bytes.js';
 
 /** `text` is JSON, plain text or base64. It has passed all checks of an append, so appending it can't fail. */
 export type MachineEvent = readonly [stream: string, encoding: Encoding, text: string, metadataJson: string | null];
@@ -215,7 +216,7 @@ export function tooManyEvents(machine: string): string {
 export function bytesOf(events: readonly MachineEvent[]): number {
   let bytes = 0;
   for (const [stream, , text, metadataJson] of events)
-    bytes += EVENT_BYTES + stream.length + Buffer.byteLength(text) + (metadataJson?.length ?? 0);
+    bytes += EVENT_BYTES + stream.length + bytesOfText(text) + (metadataJson?.length ?? 0);
   return bytes;
 }
 

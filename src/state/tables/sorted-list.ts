@@ -63,6 +63,15 @@ export class SortedList<Item> {
 
   /** Removes the item that compares as equal, if it exists. */
   remove(item: Item): void {
+    const [head] = this.#runs;
+    // A queue removes its first item, which needs no search.
+    if (head?.items[0] === item && head.sorted === head.items.length && head.sorted > 1) {
+      head.items.shift();
+      head.sorted -= 1;
+      this.#size -= 1;
+      this.#changes += 1;
+      return;
+    }
     const position = (other: Item) => this.#compare(other, item);
     const at = this.#runAt(position);
     const run = this.#runs[at];
