@@ -13,7 +13,7 @@ import { SEGMENT_HEADER_BYTES, segmentFile } from '../../src/store/segments/segm
 import { host } from '../embed/hosts.js';
 import { scratchDirectory } from '../scratch.js';
 import { releases, SAMPLES } from './builds.js';
-import { check, count } from './sample.js';
+import { check, MACHINES } from './sample.js';
 
 const directory = scratchDirectory();
 
@@ -45,7 +45,7 @@ for (const release of releases()) {
       await mkdir(dirname(file), { recursive: true });
       await writeFile(file, gunzipSync(await readFile(join(from, name))));
     }
-    const app = await host({ store: `embedded:${store}`, machines: [count] });
+    const app = await host({ store: `embedded:${store}`, machines: MACHINES });
     await app.ready();
     await app.paxmesh.whenReady();
     await check(app);
@@ -62,7 +62,7 @@ for (const release of releases()) {
       segment.subarray(-512).some((byte) => byte !== 0),
       'a restore writes no zeros ahead of the log',
     );
-    const app = await host({ store, machines: [count] });
+    const app = await host({ store, machines: MACHINES });
     await app.ready();
     await app.paxmesh.whenReady();
     await check(app);

@@ -7,13 +7,13 @@ import Fastify from 'fastify';
 import { paxmesh } from '../../src/index.js';
 import { ALONE } from '../embed/hosts.js';
 import { build, KEPT_BUILD, SAMPLES } from './builds.js';
-import { count, fill } from './sample.js';
+import { fill, MACHINES } from './sample.js';
 
 const [version = ''] = process.argv.slice(2);
 const sample = join(SAMPLES, version.split('.', 2).join('.'));
 const directory = await mkdtemp(join(tmpdir(), 'paxmesh-format-'));
 const app = Fastify();
-await app.register(paxmesh, { ...ALONE, store: `embedded:${directory}`, machines: [count] });
+await app.register(paxmesh, { ...ALONE, store: `embedded:${directory}`, machines: MACHINES });
 await app.ready();
 await app.paxmesh.whenReady();
 await fill(app);

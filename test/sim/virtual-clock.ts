@@ -8,6 +8,8 @@ export class VirtualClock implements Clock {
   readonly #random: Random;
   readonly #speed: number;
   #aheadMs = 0;
+  /** How far the wall clock is wrong. */
+  wallOffsetMs = 0;
 
   constructor(time: VirtualTime, random: Random, speed = 1) {
     this.#time = time;
@@ -25,7 +27,7 @@ export class VirtualClock implements Clock {
   }
 
   wallMs(): number {
-    return this.#time.now;
+    return this.#time.now + this.wallOffsetMs;
   }
 
   defer(work: () => void): void {

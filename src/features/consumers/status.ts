@@ -14,7 +14,7 @@ export function statusOf(consumer: Consumer, applied: InstanceId, log: GroupApi[
   return {
     name,
     streamPrefix,
-    machines: machines?.split(',') ?? null,
+    machines: machines === null ? null : [machines],
     partitions: partitions.length,
     next: nextOf(consumer, applied),
     lagMs: lagMsOf(consumer),
