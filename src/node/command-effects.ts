@@ -43,7 +43,7 @@ export class CommandEffects {
   /** Copies the value, so the machine can pass a part of its state. Throws WrongReturn. */
   append(stream: unknown, value: unknown, options?: { readonly metadata?: unknown }): void {
     const event = checked('append', (): MachineEvent => {
-      if (options !== undefined) checkOptions(options, { metadata: true });
+      if (options) checkOptions(options, { metadata: true });
       const metadata = checkMetadata(options?.metadata);
       const [encoding, text] = encoded(value);
       return [keyText(stream, 'the stream'), encoding, text, metadata ? JSON.stringify(metadata) : null];
@@ -76,9 +76,10 @@ function timerName(name: unknown): string {
   return checked('the name of a timer', () => keyText(name, 'it'));
 }
 
-/** A past date keeps its time, so that timers fire in the order of their dates. */
+/** A past date counts as no delay. If it kept its time, a timer that sets itself to that date again would always come before the others. */
 function dueTime(when: unknown, now: Moment): Pick<Timer, 'clock' | 'atMs'> {
-  if (types.isDate(when) && !Number.isNaN(when.getTime())) return { clock: 'wallMs', atMs: when.getTime() };
+  if (types.isDate(when) && !Number.isNaN(when.getTime()))
+    return when.getTime() > now.wallMs ? { clock: 'wallMs', atMs: when.getTime() } : dueTime(0, now);
   if (typeof when === 'number' && Number.isFinite(when))
     return { clock: 'timeMs', atMs: now.timeMs + Math.max(0, Math.ceil(when)) };
   const given = typeof when === 'string' ? `the string "${when.slice(0, 40)}"` : String(when);

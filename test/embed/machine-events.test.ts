@@ -71,11 +71,16 @@ test('append throws for an event that could never be appended, and the earlier o
 });
 
 test('a call of append after apply has returned has no effect, and causes a warning', async () => {
-  const emitter = machineOf((append) => setImmediate(() => append('s', 1)));
+  const emitter = machineOf((append) => {
+    append('s', 'in time');
+    queueMicrotask(() => append('s', 'late'));
+    setImmediate(() => append('', undefined));
+  });
   await using node = await createTestNode({ machines: [emitter] });
   const [[warning]] = await Promise.all([once(process, 'warning'), node.machine(emitter).propose({})]);
-  assert.match(warning.message, /machine emitter called append.* after apply had returned/);
-  assert.equal((await node.stream('s').read()).revision, 0);
+  assert.match(warning.message, /machine emitter calls append.* after apply has returned/);
+  assert.equal((await node.stream('s').read()).revision, 1);
+  await assert.rejects(testMachine(emitter, [{}]), /after apply has returned/);
 });
 
 test('testMachine compares the events of its replays', async () => {

@@ -243,6 +243,33 @@ test('a node without its store answers when the events are appended, and not bef
   assert.deepEqual([await events(cluster.master), log.completedAt(instanceId, '')], [['x'], instanceId + 1]);
 });
 
+test('a node without its store also says when only the events are late', async () => {
+  const { cluster, setSpace, submit } = await start();
+  const [node = ''] = cluster.others;
+  await cluster.stopStore(node);
+  const { log } = cluster.group(cluster.master);
+  const instanceId = log.applied + 1;
+  const fillsDisk = (): boolean => {
+    setSpace(log.applied === instanceId ? FULL : UNLIMITED);
+    return log.applied >= instanceId;
+  };
+  void log.waitUntil(fillsDisk, 1000);
+  await assert.rejects(cluster.result(submit({ values: ['x'] }, { node })), {
+    code: 'events-pending',
+    outcome: 'committed',
+  });
+});
+
+test("the others append the events of a full master's timers while it keeps firing them", async () => {
+  const { cluster, events, submit } = await start();
+  const { master, others } = cluster;
+  for (let at = 0; at < 20; at++) await cluster.result(submit({ values: [`t${at}`], afterMs: 1000 + 300 * at }));
+  cluster.setSpace(master, FULL);
+  await cluster.run(5000);
+  assert.equal(cluster.master, master);
+  assert.ok((await events(others[0])).length > 0);
+});
+
 test("a caller can't send the command that appends events", async () => {
   const { cluster } = await start({ nodes: ['a'] });
   const call = cluster.group('a').proposals.submit({ machine: 'stream', ...jsonDraft({ op: 'events' }) });

@@ -3,7 +3,7 @@ import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import type { Command, ProposalId } from '../../../state/format/command.js';
 import { type CommandOutcome, REFUSAL_CODES, type Replayed } from '../../../state/outcome.js';
 import { type Outcomes, readJson } from '../../messages.js';
-import type { CommandResult } from '../proposals/proposal.js';
+import type { AwaitedEvents } from '../proposals/awaited-events.js';
 
 /** Most text of results in a report. */
 const RESULTS_MAX = 1024 * 1024;
@@ -11,23 +11,17 @@ const NOT_KEPT: CommandOutcome = { applied: true, result: null, isResultKept: fa
 /** Placeholder for a command that the receiver has not sent. */
 const OTHER = 'null';
 
-interface HeldReport {
-  readonly node: NodeId;
-  readonly until: Millis;
-  readonly results: readonly CommandResult[];
-  readonly report: Outcomes;
-}
+/** The receiver can't see when the events of its commands are appended, so a report waits this long for that. */
+const EVENTS_MS_MAX = 500;
 
 export class OutcomeReports {
   /** Who waits for the outcomes of the commands with this origin, and until when. */
   readonly #waiting = new Map<string, { readonly node: NodeId; readonly until: Millis }>();
 
-  /** Reports that aren't sent yet, because the receiver can't see when the events of their commands are appended. */
-  #held: HeldReport[] = [];
-  readonly #hasPendingEvents: (result: CommandResult) => boolean;
+  readonly #hold: AwaitedEvents['hold'];
 
-  constructor(hasPendingEvents: (result: CommandResult) => boolean) {
-    this.#hasPendingEvents = hasPendingEvents;
+  constructor(hold: AwaitedEvents['hold']) {
+    this.#hold = hold;
   }
 
   /** Reports the outcomes of commands with this origin to the node. */
@@ -50,19 +44,16 @@ export class OutcomeReports {
     for (const [origin, { node, until }] of this.#waiting) {
       if (now >= until) this.#waiting.delete(origin);
       else if (commands.some(({ id }) => id.origin === origin)) {
-        const results = outcomes.flatMap((outcome, index) =>
+        const own = outcomes.flatMap((outcome, index) =>
           commands[index]?.id.origin === origin ? { instance, index, outcome } : [],
         );
-        const report = { type: 'outcomes', origin, instance, json: reportTo(origin, commands, outcomes) } as const;
-        this.#held.push({ node, until, results, report });
+        this.#hold(own, now + Math.min(EVENTS_MS_MAX, (until - now) / 2), (held) => {
+          const reported = [...outcomes];
+          for (const { index, outcome } of held) reported[index] = outcome;
+          send(node, { type: 'outcomes', origin, instance, json: reportTo(origin, commands, reported) });
+        });
       }
     }
-    if (this.#held.length === 0) return;
-    this.#held = this.#held.filter(({ node, until, results, report }) => {
-      if (results.some(this.#hasPendingEvents)) return now < until;
-      send(node, report);
-      return false;
-    });
   }
 }
 

@@ -5,11 +5,17 @@ import type { CommandPosition } from '../../../state/outbox.js';
 import { PaxmeshError } from '../../errors.js';
 import { ANSWER_MICROS } from '../../loop/work-budget.js';
 import type { GroupComponents } from '../group-components.js';
-import { firstResultOf, lateEvents } from './answers.js';
+import { firstResultOf, withPendingEvents } from './answers.js';
 import type { CallerResult, CommandResult, Settle } from './proposal.js';
 
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'budget' | 'clock' | 'replicated'>;
+
+/**
+ * The share of a request's time after which it no longer waits for events. The caller must learn that its command was committed before it
+ * gives up, even from a busy node, or it could only report an unknown outcome.
+ */
+const WAITING_SHARE = 3 / 4;
 
 interface Wait {
   readonly position: CommandPosition;
@@ -28,36 +34,54 @@ export class AwaitedEvents {
     return this.#waits.size;
   }
 
-  /** Returns a callback that passes each result on to `settle` when its events are appended, or an error at the deadline. */
+  /** Returns a callback that passes each result on to `settle` when its events are appended, or marked as late. Called when a request begins. */
   after(settle: Settle, deadline: Millis): Settle {
+    const { budget, clock, replicated } = this.#group;
+    const until = deadline - (1 - WAITING_SHARE) * (deadline - clock.now());
     return (results, first, count) => {
-      if (results instanceof PaxmeshError || this.#group.replicated.features.outbox.size === 0)
+      if (results instanceof PaxmeshError || replicated.features.outbox.size === 0)
         return settle(results, first, count);
       // Consecutive results with events share one wait, because a timer for each would cost more than its command.
       for (let start = 0, end = 0; start < count; start = end) {
-        const isWaiting = this.isWaiting(results[start] as CallerResult);
-        while (end < count && this.isWaiting(results[end] as CallerResult) === isWaiting) end++;
-        const part = results.slice(start, end);
-        if (isWaiting) this.#hold(part, settle, first + start, deadline);
-        else settle(part, first + start, part.length);
+        const isWaiting = this.#isWaiting(results[start] as CallerResult);
+        while (end < count && this.#isWaiting(results[end] as CallerResult) === isWaiting) end++;
+        const [part, offset] = [results.slice(start, end), first + start];
+        if (!isWaiting) settle(part, offset, part.length);
+        else
+          this.hold(part, until, (held) =>
+            budget.schedule(() => settle(held, offset, held.length), held.length * ANSWER_MICROS),
+          );
       }
     };
   }
 
-  /** Returns whether the command, or the first one with its idempotency key, has events that aren't appended yet. */
-  isWaiting(result: CommandResult): boolean {
-    return this.#has(firstResultOf(result));
+  /** Calls `release` with the results when none of them has events that wait, which can be immediately, or at `until`. */
+  hold<Result extends CommandResult>(
+    results: readonly Result[],
+    until: Millis,
+    release: (results: readonly Result[]) => void,
+  ): void {
+    const { clock } = this.#group;
+    const waiting = results.filter((result) => this.#isWaiting(result)).map(firstResultOf);
+    if (waiting.length === 0) return void release(results);
+    const end = (): void => {
+      timer.cancel();
+      if (this.#waits.delete(wait)) release(results.map((result) => this.marked(result)));
+    };
+    // Repeats have earlier positions, so the last result isn't always the last to be complete.
+    const wait = { position: waiting.reduce((one, other) => (isAfter(one, other) ? one : other)), end };
+    const timer = clock.after(Math.max(0, until - clock.now()), end);
+    this.#waits.add(wait);
   }
 
-  /** Resolves when the events of this command are appended, at the deadline, or when the node stops. Returns whether they still wait. */
-  async stillWaits(position: CommandPosition, deadline: Millis): Promise<boolean> {
-    if (this.#has(position)) await new Promise<void>((resolve) => this.#wait(position, deadline, resolve));
-    return this.#has(position);
+  /** Returns the result with an outcome that says if its events still wait. */
+  marked<Result extends CommandResult>(result: Result): Result {
+    return this.#isWaiting(result) ? { ...result, outcome: withPendingEvents(result.outcome) } : result;
   }
 
   /** Called when the state has changed. */
   advanced(): void {
-    for (const wait of this.#waits) if (!this.#has(wait.position)) wait.end();
+    for (const wait of this.#waits) if (!this.#group.replicated.features.outbox.has(wait.position)) wait.end();
   }
 
   /** Answers all callers now. Their events are appended by another node. */
@@ -65,31 +89,9 @@ export class AwaitedEvents {
     for (const wait of this.#waits) wait.end();
   }
 
-  #hold(results: readonly CallerResult[], settle: Settle, first: number, deadline: Millis): void {
-    // Repeats have earlier positions, so the last result isn't always the last to be complete.
-    const last = results.map(firstResultOf).reduce((one, other) => (isAfter(one, other) ? one : other));
-    const answer = (): void => {
-      if (!this.#has(last)) return void settle(results, first, results.length);
-      for (const [offset, result] of results.entries()) {
-        settle((this.isWaiting(result) && lateEvents(result)) || [result], first + offset, 1);
-      }
-    };
-    this.#wait(last, deadline, () => this.#group.budget.schedule(answer, results.length * ANSWER_MICROS));
-  }
-
-  #wait(position: CommandPosition, deadline: Millis, ended: () => void): void {
-    const { clock } = this.#group;
-    const end = (): void => {
-      timer.cancel();
-      if (this.#waits.delete(wait)) ended();
-    };
-    const wait = { position, end };
-    const timer = clock.after(Math.max(0, deadline - clock.now()), end);
-    this.#waits.add(wait);
-  }
-
-  #has(position: CommandPosition): boolean {
-    return this.#group.replicated.features.outbox.has(position);
+  /** Returns whether the command, or the first one with its idempotency key, has events that aren't appended yet. */
+  #isWaiting(result: CommandResult): boolean {
+    return this.#group.replicated.features.outbox.has(firstResultOf(result));
   }
 }
 

@@ -21,7 +21,7 @@ import { type Millis, NEVER } from '../../../core/ids.js';
 import { votersOf } from '../../../core/membership.js';
 import type { Value } from '../../../core/value.js';
 import { type Command, isInternal } from '../../../state/format/command.js';
-import { APPEND_EVENTS, bytesOf } from '../../../state/outbox.js';
+import { APPEND_EVENTS, bytesOf, type CommandEvents } from '../../../state/outbox.js';
 import type { CommandOutcome } from '../../../state/outcome.js';
 import {
   checkedDraft,
@@ -57,8 +57,8 @@ const FAILED_MS_MAX = 30_000;
 /** The maximum number of commands in a lane. */
 const LANE_COMMANDS_MAX = 1000;
 /**
- * Nothing says how long a timer's function takes until it has run, and then every node runs the whole batch. So a burst begins with this
- * many timers, and each batch can be twice as large as the number that fired in the last one, as in TCP's slow start.
+ * Timers are skipped if an earlier one of their batch has cleared them or filled the outbox, which wastes the log. So a burst begins with
+ * this many timers, and each batch can be twice as large as the number that fired in the last one, as in TCP's slow start.
  */
 const FIRST_TIMERS = 8;
 /** After a longer pause, the next timers are a new burst. */
@@ -75,6 +75,8 @@ export class DueWork {
   /** When the last entry was applied, and whether this process has proposed it. */
   #appliedAt: Millis = 0;
   #isLastProposer = false;
+  /** The oldest row of the outbox, and since when it has been that. */
+  #oldest: { readonly row: CommandEvents | undefined; readonly since: Millis } = { row: undefined, since: 0 };
   /** Machines whose last due command failed. Each waits alone, so that the others keep their times. */
   readonly #pauses = new Map<object, { readonly ms: Millis; readonly until: Millis }>();
   /** How many timers of each machine fired in the last instance that had any, and when that was applied. */
@@ -182,26 +184,32 @@ export class DueWork {
     return Math.max(at, this.#pauses.get(machine)?.until ?? at);
   }
 
-  /** A node that has stood in for a master that is gone continues without waiting again. */
   #turnForTimers(at: Millis): Millis {
-    return this.#group.isMaster() || (this.#isLastProposer && !this.#isMasterLive) ? at : this.#standInTime(at);
-  }
-
-  #turnForEvents(): Millis {
-    if (this.#isLastProposer) return this.#appliedAt;
-    return this.#group.isMaster() ? this.#appliedAt + RETRY_MS : this.#standInTime(this.#appliedAt);
-  }
-
-  /** The voters stand in one after another. */
-  #standInTime(at: Millis): Millis {
-    const { clock, lease, self, tracker } = this.#group;
-    const rank = votersOf(tracker.current).findIndex(({ id }) => id === self);
-    if (rank < 0) return NEVER;
+    const { clock, isMaster, lease, tracker } = this.#group;
+    const isMasterLive = this.#isMasterLive;
+    // A node that has stood in for a master that is gone continues without waiting again.
+    if (isMaster() || (this.#isLastProposer && !isMasterLive)) return at;
     const master = lease.state?.node ?? null;
     // Entries only show that the master works if it's connected, because other nodes add entries while it's gone.
-    const lostAt =
-      master === null || tracker.isLive(master) ? NEVER : clock.now() - tracker.awayMs(master, clock.now(), true);
-    return Math.max(at, Math.min(this.#appliedAt, lostAt)) + STAND_IN_MS * (rank + 1);
+    const lostAt = master === null || isMasterLive ? NEVER : clock.now() - tracker.awayMs(master, clock.now(), true);
+    return Math.max(at, Math.min(this.#appliedAt, lostAt)) + this.#standInMs;
+  }
+
+  /** Other entries don't delay the nodes that stand in, because a master with a full disk still fires timers, but appends no events. */
+  #turnForEvents(): Millis {
+    const { clock, isMaster, replicated } = this.#group;
+    const row = replicated.features.outbox.oldest;
+    if (row !== this.#oldest.row) this.#oldest = { row, since: clock.now() };
+    const { since } = this.#oldest;
+    if (this.#isLastProposer) return since;
+    return since + (isMaster() ? RETRY_MS : this.#standInMs);
+  }
+
+  /** How long this node waits before it stands in. The voters do that one after another. */
+  get #standInMs(): Millis {
+    const { self, tracker } = this.#group;
+    const rank = votersOf(tracker.current).findIndex(({ id }) => id === self);
+    return rank < 0 ? NEVER : STAND_IN_MS * (rank + 1);
   }
 
   get #isMasterLive(): boolean {
