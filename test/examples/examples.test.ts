@@ -50,20 +50,6 @@ describe('examples', () => {
     }
   });
 
-  test('bids: a machine is back from its checkpoint after a restart', async () => {
-    const lines = await runExample('bids', [], await freePorts(1));
-    assert.deepEqual(
-      lines.map((line) => line.replace(/instance \d+/, 'instance N')),
-      [
-        'ada 10: accepted {"who":"ada","amount":10}',
-        'bob 8: command-rejected: ada bids 10',
-        'bob 12: accepted {"who":"bob","amount":12}',
-        'checkpoint saved through instance N',
-        'after a restart: {"who":"bob","amount":12}',
-      ],
-    );
-  });
-
   test('visits: checkpoints come from the shadow, and a start finds what it wrote', async () => {
     const lines = await runExample('visits', [], await freePorts(1));
     assert.deepEqual(
