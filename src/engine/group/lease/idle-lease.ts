@@ -13,7 +13,6 @@ import type { Clock, PeerHello } from '../../ports.js';
 import type { Admission } from '../admission.js';
 import type { MachineReports } from '../peers/machine-reports.js';
 import type { PeerTracker } from '../peers/peer-tracker.js';
-import type { DueWork } from '../proposals/due-work.js';
 import type { LeaseKeeper } from './lease-keeper.js';
 
 /** What this component uses. */
@@ -22,7 +21,8 @@ interface Uses {
   readonly isMain: boolean;
   readonly admission: Admission;
   readonly clock: Clock;
-  readonly dueWork: Pick<DueWork, 'needsTimeBefore'>;
+  /** See DueWork. */
+  readonly dueWork: { needsTimeBefore(at: Millis): boolean };
   readonly store: LogStore;
   readonly loop: GroupLoop;
   readonly replicated: ReplicatedState;

@@ -1,9 +1,9 @@
 // Tells nodes whose store is away what became of their commands, because their own log does not.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import type { Command, ProposalId } from '../../../state/format/command.js';
+import type { CommandPosition } from '../../../state/outbox.js';
 import { type CommandOutcome, REFUSAL_CODES, type Replayed } from '../../../state/outcome.js';
 import { type Outcomes, readJson } from '../../messages.js';
-import type { AwaitedEvents } from '../proposals/awaited-events.js';
 
 /** Most text of results in a report. */
 const RESULTS_MAX = 1024 * 1024;
@@ -14,13 +14,17 @@ const OTHER = 'null';
 /** The receiver can't see when the events of its commands are appended, so a report waits this long for that. */
 const EVENTS_MS_MAX = 500;
 
+type Results = readonly (CommandPosition & { readonly outcome: CommandOutcome })[];
+/** See AwaitedEvents. */
+type Hold = (results: Results, until: Millis, release: (results: Results) => void) => void;
+
 export class OutcomeReports {
   /** Who waits for the outcomes of the commands with this origin, and until when. */
   readonly #waiting = new Map<string, { readonly node: NodeId; readonly until: Millis }>();
 
-  readonly #hold: AwaitedEvents['hold'];
+  readonly #hold: Hold;
 
-  constructor(hold: AwaitedEvents['hold']) {
+  constructor(hold: Hold) {
     this.#hold = hold;
   }
 
