@@ -3,8 +3,8 @@ import type { Clock } from '../engine/ports.js';
 import { systemClock } from '../engine/system-clock.js';
 import { FASTEST_CLOCK } from '../state/limits.js';
 
-/** After a longer step, a node would drop its input, as after a pause of the process. */
-export const STEP_MS_MAX = 50_000;
+/** A node with a lease of an hour stays master if it can renew that after each step. */
+export const STEP_MS_MAX = 600_000;
 
 interface Timer {
   readonly dueAt: Millis;
@@ -16,6 +16,7 @@ interface Timer {
  * group's time, and a date fires together with a timer for the same duration.
  */
 export class MovedClock implements Clock {
+  readonly isMoved = true;
   #aheadMs = 0;
   readonly #timers = new Set<Timer>();
 
