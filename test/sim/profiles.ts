@@ -71,7 +71,7 @@ const withStreams: Draw = (swarm, random) => {
   };
 };
 
-const DRAWS = {
+const WITHOUT_EVENTS = {
   swarm: (swarm, random) => ({
     ...swarm,
     fullDiskEveryMs: random.next() < 0.2 ? random.between(500, 2500) : 0,
@@ -515,6 +515,30 @@ const DRAWS = {
     masterEveryMs: random.below(3) === 0 ? 2000 : 0,
     movesEveryMs: random.below(3) === 0 ? 4000 : 0,
   }),
+} satisfies Record<string, Draw>;
+
+/** Adds machines with events and timers to a run of one of these profiles. */
+function withEvents(profiles: readonly Draw[]): Draw {
+  return (swarm, random) => {
+    const base = (profiles[random.below(profiles.length)] as Draw)(swarm, random);
+    // Only a run that heals shows whether all events and timers get their turn.
+    const heals = base.heals || random.below(2) === 0;
+    return { ...base, heals, eventClients: 2, eventThinkMs: base.durationMs / random.between(10, 60) };
+  };
+}
+
+const DRAWS = {
+  ...WITHOUT_EVENTS,
+  events: withEvents(Object.values(WITHOUT_EVENTS)),
+  // Events wait in the state while timers continue, so checkpoints have them.
+  'events-on-full-disks': withEvents([WITHOUT_EVENTS['full-disk'], WITHOUT_EVENTS['streams-on-full-disks']]),
+  // Nodes restore their timers and waiting events from checkpoints, and repeat commands that have halted them.
+  'events-in-checkpoints': withEvents([
+    WITHOUT_EVENTS['short-log'],
+    WITHOUT_EVENTS['state-ahead-of-store'],
+    WITHOUT_EVENTS['throwing-machine'],
+    WITHOUT_EVENTS['only-streams'],
+  ]),
 } satisfies Record<string, Draw>;
 
 export type Profile = keyof typeof DRAWS;

@@ -53,6 +53,7 @@ const sums = {
   reads: {} as Counts,
   changes: {} as Counts,
   streams: {} as Counts,
+  machines: {} as Counts,
 };
 let seeds = 0;
 let failed = 0;
@@ -84,7 +85,18 @@ async function explain(seed: number, profile: Profile, failure: NonNullable<Repo
   print(`  replay it at commit ${commit()} with: npm run sim -- --seed ${seed} --profile ${profile}`);
 }
 
-function add({ steps, chosen, installs, virtualMs, calls, orders, reads, changes, streams }: Report): void {
+function add({
+  steps,
+  chosen,
+  installs,
+  virtualMs,
+  calls,
+  orders,
+  reads,
+  changes,
+  streams,
+  machines = {},
+}: Report): void {
   totals.events += steps;
   totals.instances += chosen;
   totals.installs += installs;
@@ -95,6 +107,7 @@ function add({ steps, chosen, installs, virtualMs, calls, orders, reads, changes
     [sums.reads, reads],
     [sums.changes, changes],
     [sums.streams, streams],
+    [sums.machines, machines],
   ] as const) {
     for (const [name, number] of Object.entries(counts)) sum[name] = (sum[name] ?? 0) + number;
   }
@@ -118,6 +131,7 @@ function printTotals(): void {
   print(`  administrative requests: ${inWords(sums.requests)}`);
   print(`  membership changes: ${inWords(sums.changes)}`);
   print(`  streams: ${inWords(sums.streams)}`);
+  print(`  machines: ${inWords(sums.machines)}`);
 }
 
 function inWords(counts: Counts): string {

@@ -17,6 +17,7 @@ const PROFILES: readonly Profile[] = [
   'state-machines',
   'power-cut',
   'broken-disks',
+  'events',
 ];
 
 /** Few seeds restore values. `npm run sim -- --profile NAME --seed N` shows what a seed does. */

@@ -27,7 +27,7 @@ export class SimClock implements Clock {
   #baseMs: number;
   #offsetMs: Millis;
   #speed: number;
-  readonly #epochMs: number;
+  #epochMs: number;
 
   constructor(time: VirtualTime, random: Random, process: ProcessState, speed: number) {
     this.#time = time;
@@ -53,6 +53,10 @@ export class SimClock implements Clock {
   /** Each process has a date of its own, because only differences may matter. */
   wallMs(): number {
     return this.#epochMs + this.now();
+  }
+
+  setDate(wallMs: number): void {
+    this.#epochMs = wallMs - this.now();
   }
 
   defer(work: () => void): void {

@@ -4,10 +4,19 @@ import type { GroupId, InstanceId } from '../../../src/core/ids.js';
 import type { ProposalState } from '../../../src/engine/views.js';
 import type { Command } from '../../../src/state/format/command.js';
 import { demand } from '../violation.js';
+import type { ModelEvents } from './events-model.js';
 import type { KeyOrder } from './kv-model.js';
 
-/** What became of a command in the log. Only `executed` changes state. */
-export type Verdict = 'executed' | 'rejected' | 'refused' | 'duplicate' | 'replayed' | 'reused' | 'precondition';
+/** What became of a command in the log. Only `executed` changes state, and `failed`, which has thrown halfway. */
+export type Verdict =
+  | 'executed'
+  | 'failed'
+  | 'rejected'
+  | 'refused'
+  | 'duplicate'
+  | 'replayed'
+  | 'reused'
+  | 'precondition';
 
 /** Codes that are given only for a command that is in the log. */
 const REFUSALS: ReadonlySet<string> = new Set([
@@ -26,6 +35,7 @@ export interface Execution {
   readonly code: string | null;
   /** The result, as far as it can be predicted. */
   readonly result: unknown;
+  readonly events?: ModelEvents | undefined;
 }
 
 export interface CommandRecord {
@@ -100,11 +110,11 @@ export class ClientHistory {
     // Whether a user's machine refuses it is known only when a node has applied it.
     entry.attempts.push(execution);
     if (execution.verdict === 'refused') return;
-    demand(entry.execution === null || entry.execution.verdict !== 'executed', 'executed-once', () => {
+    demand(!hasEffect(entry.execution), 'executed-once', () => {
       return `${group}: command ${number} is executed at ${at(execution)}, after ${entry.execution && at(entry.execution)}`;
     });
     entry.execution = execution;
-    if (execution.verdict !== 'executed') return;
+    if (!hasEffect(execution)) return;
     demand(!entry.isRefused && (entry.open > 0 || entry.maybe > 0), 'honest-outcome', () => {
       return `${group}: command ${number} is executed at ${at(execution)}, after its clients were told that it never would be`;
     });
@@ -130,6 +140,7 @@ export class ClientHistory {
         return `${entry.group}: command ${entry.number} was acknowledged at ${instance}.${index}, and is ${execution.verdict} at ${at(execution)}`;
       },
     );
+    mustHaveEvents(entry);
     const { floor } = entry;
     demand(floor === null || instance > floor, 'linearizable', () => {
       return `${entry.group}: command ${entry.number} is at ${instance}, and ${floor} was acknowledged before it was proposed`;
@@ -161,7 +172,12 @@ export class ClientHistory {
     }
     // A user's machine may refuse a command before it is proposed.
     const isEarly = code === 'command-rejected' && instance === undefined;
-    if (code === 'result-not-kept' && outcome === 'committed') {
+    if (code === 'events-pending') {
+      demand(outcome === 'committed' && execution?.events !== undefined, 'honest-outcome', () => {
+        return `command ${entry.number} was answered with ${code} and outcome ${outcome}; the log says ${JSON.stringify(execution)}`;
+      });
+    }
+    if ((code === 'result-not-kept' || code === 'events-pending') && outcome === 'committed') {
       demand(execution?.verdict === 'executed' && execution.instance === instance, 'acknowledged-is-kept', () => {
         return `command ${entry.number} is reported as applied in ${instance}; the log says ${execution === null ? 'nothing' : at(execution)}`;
       });
@@ -176,18 +192,17 @@ export class ClientHistory {
         return `command ${entry.number} was answered with ${code} at ${instance}; the log says: ${logged || 'nothing'}`;
       });
     }
-    demand(outcome !== 'none' || execution?.verdict !== 'executed', 'honest-outcome', () => {
+    demand(outcome !== 'none' || !hasEffect(execution), 'honest-outcome', () => {
       return `command ${entry.number} was answered with ${code} and outcome none, and is executed at ${execution && at(execution)}`;
     });
   }
 
   /** The client has asked what became of the command, or has cancelled it, while it had no attempt under way. */
-  onOutcome(entry: CommandRecord, { state, instanceId, index }: ProposalState): void {
+  onOutcome(entry: CommandRecord, { state, instanceId, index, code }: ProposalState): void {
     const { execution } = entry;
-    const isExecuted = execution?.verdict === 'executed';
     if (state === 'cancelled') {
       demand(
-        !isExecuted,
+        !hasEffect(execution),
         'honest-outcome',
         () => `command ${entry.number} is cancelled, and executed at ${execution && at(execution)}`,
       );
@@ -196,6 +211,7 @@ export class ClientHistory {
       demand(execution?.instance === instanceId && execution.index === index, 'honest-outcome', () => {
         return `command ${entry.number} is reported at ${instanceId}.${index}; the log says ${execution === null ? 'nothing' : at(execution)}`;
       });
+      if (code === undefined) mustHaveEvents(entry);
     }
   }
 
@@ -204,6 +220,16 @@ export class ClientHistory {
     entry.open--;
     entry.maybe++;
   }
+}
+
+function hasEffect(execution: Execution | null): boolean {
+  return execution?.verdict === 'executed' || execution?.verdict === 'failed';
+}
+
+function mustHaveEvents({ group, number, execution }: CommandRecord): void {
+  demand(execution?.events?.appendedAt !== Infinity, 'events-before-answer', () => {
+    return `${group}: command ${number} is reported as complete, but its events aren't chosen`;
+  });
 }
 
 function at(execution: Execution): string {

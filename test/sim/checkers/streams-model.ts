@@ -163,8 +163,7 @@ export class StreamsModel {
     const order = this.orders.get(number);
     demand(order !== undefined, 'validity', () => `${this.#where}: command ${number} is not for streams`);
     if ('name' in order) return this.#applyToConsumer(order, moment);
-    const stream = this.#streams.get(order.stream) ?? { values: [], exists: false, expiresAtMs: Infinity };
-    this.#streams.set(order.stream, stream);
+    const stream = this.#streamOf(order.stream);
     if (order.op === 'append') {
       const metadataJson = order.metadata === undefined ? null : JSON.stringify(order.metadata);
       this.#add(order.stream, stream, { valueJson: JSON.stringify(order.value), metadataJson, isMark: false }, moment);
@@ -174,6 +173,16 @@ export class StreamsModel {
     else if (order.before > stream.values.length + 1) return refused('precondition-failed');
     else kill(stream.values.slice(0, order.before - 1), moment, false);
     return { code: null, result: { revision: stream.values.length } };
+  }
+
+  /** An event of a machine is an append without a TTL. */
+  appendEvent(
+    { stream: name, ...content }: Pick<ModelValue, 'stream' | 'valueJson' | 'metadataJson'>,
+    moment: Moment,
+  ): void {
+    const stream = this.#streamOf(name);
+    this.#add(name, stream, { ...content, isMark: false }, moment);
+    stream.expiresAtMs = Infinity;
   }
 
   /** The engine deletes expired streams. It can leave some for later, so the batch has to say which. */
@@ -190,6 +199,12 @@ export class StreamsModel {
   /** Returns how many values a command has added to the present instance. */
   addedBy(index: number): number {
     return this.values.slice(this.#placedBefore).filter((value) => value.index === index).length;
+  }
+
+  #streamOf(name: string): Stream {
+    const stream = this.#streams.get(name) ?? { values: [], exists: false, expiresAtMs: Infinity };
+    this.#streams.set(name, stream);
+    return stream;
   }
 
   #delete(name: string, stream: Stream, moment: Moment): void {
