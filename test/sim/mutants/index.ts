@@ -2,6 +2,7 @@
 import { ARCHIVE_MUTANTS } from './archive-mutants.js';
 import { CORE_MUTANTS } from './core-mutants.js';
 import { ENGINE_MUTANTS } from './engine-mutants.js';
+import { EVENT_MUTANTS } from './event-mutants.js';
 import { LAST_COPY_MUTANTS } from './last-copy-mutants.js';
 import { MOVE_MUTANTS } from './move-mutants.js';
 import type { Mutant } from './mutant.js';
@@ -24,4 +25,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...RECOVERY_MUTANTS,
   ...ARCHIVE_MUTANTS,
   ...MOVE_MUTANTS,
+  ...EVENT_MUTANTS,
 ];
