@@ -25,9 +25,11 @@ await app.register(paxmesh, {
   onFatal: () => process.exit(1),
 });
 await app.register(routes, { paxmesh: app.paxmesh });
+// For Prometheus. Keep this route off the internet.
+app.get('/metrics', () => app.paxmesh.metrics());
 
 const { hostname, port } = new URL(app.paxmesh.url);
 await app.listen({ host: hostname, port: Number(port) });
-// Closing waits for running requests and emails, and hands the master's role to another server.
+// Closing waits for running requests and emails, and hands over the master role to another server.
 for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => app.close());
 await sendEmails(app.paxmesh, MAIL_URL);

@@ -63,7 +63,7 @@ test('an unpaid seat is released after ten minutes', async (t) => {
   assert.deepEqual(await post('/orders', bob), [200, { order: '3' }]);
 });
 
-test('a bad address only loses its own emails, and no stream is left after a week', async (t) => {
+test('a bad address does not block other emails, and no stream is left after a week', async (t) => {
   const { node, post, emails } = await start(t);
   await post('/orders', ada);
   await post('/payments', { order: '2' });

@@ -1,5 +1,5 @@
-// The rules of the shop, which every server runs. All state has a timer that removes it, so it only grows with the
-// number of shows on sale.
+// The rules of the shop, which every server runs. A timer eventually removes every entry, so the state only grows with
+// the number of shows on sale.
 import { type CommandContext, defineMachine, defineStreams, reject } from 'paxmesh';
 import { z } from 'zod';
 

@@ -21,14 +21,14 @@ export interface Settings {
   readonly usesPorcupine: boolean;
 }
 
-export const DEFAULT_MINUTES = 120;
+export const DEFAULT_MINUTES = 130;
 /** The time that a chaos scenario needs to start, to end its last round and to compare the results. */
 const OVERHEAD_MINUTES = 0.5;
 const SEARCH_MINUTES_MIN = 0.25;
 const SIM_SEEDS_PER_MINUTE = 220;
 const WORLD_SEEDS_PER_MINUTE = 2;
 /** Consecutive seeds of the world take turns with the workloads, and each soak must reach all of them. */
-const WORLD_SEEDS_MIN = 30;
+const WORLD_SEEDS_MIN = 34;
 const WORLD_MINUTES_MIN = WORLD_SEEDS_MIN / WORLD_SEEDS_PER_MINUTE;
 /** The time in which a long life has each kind of incident once. */
 const LIFE_MINUTES_MIN = 4;
@@ -40,8 +40,8 @@ const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenc
 export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly Check[] {
   const checker = usesPorcupine ? [] : ['--without-porcupine'];
   const fixed: Check[] = [
-    { name: 'mutants of the simulator', script: 'mutants', args: [], minutes: 21 },
-    { name: 'mutants of the world', script: 'world-mutants', args: [], minutes: 17 },
+    { name: 'mutants of the simulator', script: 'mutants', args: [], minutes: 24 },
+    { name: 'mutants of the world', script: 'world-mutants', args: [], minutes: 19 },
     { name: 'explorer', script: 'explore', args: [], minutes: 4 },
     { name: 'explorer, with mistakes', script: 'explore', args: ['--mistakes'], minutes: 0.5 },
     redisTests('Redis 8', (directory) => fromCondaForge('redis-server', 8, directory)),

@@ -6,7 +6,7 @@ import { checkMetadata } from '../../packages/client/src/metadata.js';
 import { checkOptions } from '../../packages/client/src/options.js';
 import { checkJson } from '../../packages/client/src/value.js';
 import { asBuffer } from '../base/bytes.js';
-import { BadCommand, keyText, utf8 } from '../base/checks.js';
+import { BadCommand, keyText, TTL_MS_MAX, utf8 } from '../base/checks.js';
 import type { Encoding } from '../state/format/command.js';
 import type { MachineEvent } from '../state/outbox.js';
 import { type Moment, type Timer, WrongReturn } from '../state/state-machine.js';
@@ -80,6 +80,10 @@ function timerName(name: unknown): string {
 function dueTime(when: unknown, now: Moment): Pick<Timer, 'clock' | 'atMs'> {
   if (types.isDate(when) && !Number.isNaN(when.getTime()))
     return when.getTime() > now.wallMs ? { clock: 'wallMs', atMs: when.getTime() } : dueTime(0, now);
+  if (typeof when === 'number' && when > TTL_MS_MAX)
+    throw new WrongReturn(
+      `a timer of ${when} ms would wait for more than ten years; if that is a point in time, pass a Date`,
+    );
   if (typeof when === 'number' && Number.isFinite(when))
     return { clock: 'timeMs', atMs: now.timeMs + Math.max(0, Math.ceil(when)) };
   const given = typeof when === 'string' ? `the string "${when.slice(0, 40)}"` : String(when);

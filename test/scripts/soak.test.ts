@@ -2,12 +2,13 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { checksOf } from '../../scripts/soak/checks.js';
+import { checksOf, DEFAULT_MINUTES } from '../../scripts/soak/checks.js';
 import { type RunOptions, runCheck } from '../../scripts/soak/run-check.js';
 import { SCENARIOS } from '../chaos/scenarios.js';
 import { isRunning } from '../children.js';
 import { scratchDirectory } from '../scratch.js';
 import { until } from '../until.js';
+import { WORKLOADS } from '../world/workloads/index.js';
 
 const log = join(scratchDirectory(), 'check.log');
 const run = (code: string, options: Partial<RunOptions> = {}) =>
@@ -28,8 +29,13 @@ test('even the shortest soak runs every simulator, mutant runner and chaos scena
   assert.deepEqual(new Set(scenarios), new Set(SCENARIOS.keys()));
 });
 
+test('even the shortest soak has a seed for each workload of the world', () => {
+  const { args } = checksIn(0).find(({ script }) => script === 'world') ?? assert.fail();
+  assert.ok(Number(args[args.indexOf('--count') + 1]) >= Object.keys(WORKLOADS).length);
+});
+
 test('the checks fill the time that was asked for', () => {
-  for (const minutes of [120, 300, 7 * 24 * 60]) {
+  for (const minutes of [DEFAULT_MINUTES, 300, 7 * 24 * 60]) {
     const planned = checksIn(minutes).reduce((sum, check) => sum + check.minutes, 0);
     assert.ok(planned <= minutes && planned > minutes - 4, `${planned} of ${minutes} minutes`);
   }

@@ -84,6 +84,19 @@ test('events are in their stream when the command is answered, in the order of t
   );
 });
 
+test('a repeat waits for the events of the first command', async () => {
+  const { cluster, submit } = await start();
+  const { log } = cluster.group(cluster.master);
+  const send = async () => {
+    const { instanceId, replayed } = await submit({ values: ['x'] }, { idempotencyKey: 'k' });
+    return { replayed, hasEvents: log.applied > instanceId };
+  };
+  assert.deepEqual(await cluster.results([send(), send()]), [
+    { replayed: false, hasEvents: true },
+    { replayed: true, hasEvents: true },
+  ]);
+});
+
 test('a lone command with events takes two commits and no pause, on any node and without a master', async () => {
   const { cluster, submit } = await start();
   const timed = async (node: string): Promise<void> => {
@@ -122,7 +135,8 @@ test('a failed timer is named in the log, and is counted once even after a resta
   const order = { values: ['bad'], afterMs: 0, ending: 'throw', type: 'expire' } as const;
   const { instanceId } = await cluster.result(submit(order));
   await cluster.run(1000);
-  const { fields } = cluster.events.find(({ name }) => name === 'machine-failed') ?? assert.fail();
+  const { at, ...fields } = cluster.events.find(({ name }) => name === 'machine-failed')?.fields ?? assert.fail();
+  assert.match(String(at), /machine-events\.test\.[jt]s:\d+/);
   const instance = instanceId + 1;
   assert.deepEqual(fields, {
     machine: 'one',

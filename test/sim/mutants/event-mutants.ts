@@ -77,11 +77,11 @@ export const EVENT_MUTANTS: readonly Mutant[] = [
     'events-before-answer',
     'events',
   ),
-  mutant(
+  scripted(
     'the answer to a repeat does not wait for the events',
     { 'repeats-wait-for-events': instead('result') },
-    'events-before-answer',
-    'events',
+    'test/features/streams/machine-events.test.ts',
+    'a repeat waits for the events of the first command',
   ),
   scripted(
     'the state of an idempotency key hides that events are waiting',
