@@ -11,13 +11,14 @@ import { systemClock } from '../../src/engine/system-clock.js';
 import type { Committed } from '../../src/engine/views.js';
 import { type AppOptions, buildApp } from '../../src/node/http/app.js';
 import { FASTEST_CLOCK, GROUP_LIMITS } from '../../src/state/limits.js';
-import { STEP_MS_MAX } from '../../src/testing/moved-clock.js';
 import { type LoneNodeOptions, loneNode } from '../engine/single-node.js';
 import { until } from '../until.js';
 
 export const VALUE_BYTES_MAX = 100_000;
 /** Long enough that no renewal gets between the values of a test in the node's first minute. */
 const LEASE_MS = 3_600_000;
+/** After a longer step of its clock, the node would drop its input, as after a pause of the process. */
+const STEP_MS_MAX = 50_000;
 
 export interface ServeOptions
   extends Partial<AppOptions['config']>,

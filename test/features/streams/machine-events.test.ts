@@ -243,6 +243,14 @@ test('timers wait while many of their events do, show as overdue, and all fire w
   assert.deepEqual(await events(), names);
 });
 
+test('timers keep their pace on a full disk while events wait', async () => {
+  const { activity, cluster, setSpace, submit } = await start();
+  await cluster.results(Array.from({ length: 50 }, (_, at) => submit({ values: [`t${at}`], afterMs: 3000 })));
+  setSpace(FULL);
+  await cluster.run(6000);
+  assert.deepEqual([activity()?.timers, activity()?.pendingEvents], [0, 50]);
+});
+
 test('a node without its store answers when the events are appended, and not before', async () => {
   const { cluster, events, submit } = await start();
   const [node = ''] = cluster.others;

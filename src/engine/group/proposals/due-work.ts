@@ -113,7 +113,9 @@ export class DueWork {
   /** Called at the deadline. The event loop then asks for a value, and asks again at the next deadline if that wasn't possible. */
   tick(now: Millis): void {
     this.plan();
-    if (this.isDue(now)) this.#group.loop.deadlines.set('machines', now + RETRY_MS);
+    // Events that wait for space must not delay the next timer.
+    const next = (at: Millis): Millis => (at > now ? at : now + RETRY_MS);
+    this.#group.loop.deadlines.set('machines', Math.min(next(this.#timersAt), next(this.#eventsAt)));
   }
 
   /** Returns the work for the next value, which has the group's time `timeMs`. The last instance must be applied. */
