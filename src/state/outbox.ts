@@ -108,7 +108,7 @@ export class Outbox {
   readonly #backlogs = new Map<string, Backlog>();
   /**
    * The instances that have appended events, oldest first, each with the instance of its first command. Old neighbors are merged, so an
-   * entry can stand for several instances. This isn't replicated: a node that restores a checkpoint begins with one entry for its past.
+   * entry can cover several instances. This isn't replicated: a node that restores a checkpoint begins with one entry for its past.
    */
   #appends: { readonly from: InstanceId; readonly at: InstanceId }[] = [];
 

@@ -105,7 +105,7 @@ test('when the servers of the ticket shop are killed, every effect still happens
   const inboxes = new Map<string, string[]>();
   let mailRequests = 0;
   const mail = fakeMailService(({ to, text }) => addTo(inboxes, to, text));
-  // A slow answer makes it likely that a server dies after it has sent an email, but before it has saved its position.
+  // A slow answer makes it likely that a server dies between sending an email and saving its position.
   mail.addHook('onSend', async (_request, { statusCode }) => {
     if (statusCode === 200) mailRequests += 1;
     await pause(10);

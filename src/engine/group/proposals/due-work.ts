@@ -10,13 +10,13 @@
 // Safety doesn't depend on this class. Appending events removes them from the outbox (state/outbox.ts), and a timer's command only has an
 // effect if that timer is still due when it's applied (node/defined-machine.ts). This class only decides three things:
 //
-// Who proposes. Competing proposers slow each other down, so one node goes first, and the others only stand in if nothing happens. For
+// The node. Competing proposers slow each other down, so one node goes first, and the others only take over if nothing happens. For
 // timers, that's the master. A caller waits for events, so they follow their command immediately, from the node that has proposed it.
 //
-// How much. The work comes in lanes, one for the events and one for each machine. Each lane gets a share of the value (value-packer.ts),
+// The amount. The work comes in lanes, one for the events and one for each machine. Each lane gets a share of the value (value-packer.ts),
 // so a burst in one can't hold up the others, or the callers.
 //
-// How often. Timers pause between two values, because one that sets itself again without a delay must not flood the log.
+// The rate. Timers pause between two values, because one that sets itself again without a delay must not flood the log.
 import { type Millis, NEVER } from '../../../core/ids.js';
 import { votersOf } from '../../../core/membership.js';
 import type { Value } from '../../../core/value.js';
@@ -189,7 +189,7 @@ export class DueWork {
   #turnForTimers(at: Millis): Millis {
     const { clock, isMaster, lease, tracker } = this.#group;
     const isMasterLive = this.#isMasterLive;
-    // A node that has stood in for a master that is gone continues without waiting again.
+    // A node that has taken over from a master that is gone continues without waiting again.
     if (isMaster() || (this.#isLastProposer && !isMasterLive)) return at;
     const master = lease.state?.node ?? null;
     // Entries only show that the master works if it's connected, because other nodes add entries while it's gone.
@@ -197,7 +197,7 @@ export class DueWork {
     return Math.max(at, Math.min(this.#appliedAt, lostAt)) + this.#standInMs;
   }
 
-  /** Other entries don't delay the nodes that stand in, because a master with a full disk still fires timers, but appends no events. */
+  /** Other entries don't delay a takeover, because a master with a full disk still fires timers, but appends no events. */
   #turnForEvents(): Millis {
     const { clock, isMaster, replicated } = this.#group;
     const row = replicated.features.outbox.oldest;
@@ -207,7 +207,7 @@ export class DueWork {
     return since + (isMaster() ? RETRY_MS : this.#standInMs);
   }
 
-  /** How long this node waits before it stands in. The voters do that one after another. */
+  /** How long this node waits before it takes over. Each voter waits longer than the previous one. */
   get #standInMs(): Millis {
     const { self, tracker } = this.#group;
     const rank = votersOf(tracker.current).findIndex(({ id }) => id === self);
@@ -243,7 +243,7 @@ export class DueWork {
         : this.#timers(machine, machine.definedTimers, moment, now);
     if (lane === null) return null;
     if (!admission.admitsOwn(lane.commandAt(0))) return this.#postpone(machine, now);
-    // Timers continue on a full disk, but one at a time, because its reserve only has room for small values.
+    // Timers continue on a full disk, but only one per value, because the disk's reserve is limited to small values.
     return admission.admitsGrowth(VALUE_BYTES_MAX) ? lane : { ...lane, length: 1 };
   }
 
