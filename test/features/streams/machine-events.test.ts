@@ -61,12 +61,24 @@ async function start(options: ClusterOptions = {}, definitions = (): AnyMachine[
     await cluster.run(5000);
     assert.equal(activity()?.pendingEvents, values.length);
   };
+  /** Fills the disks between the next commit and that of its events. Returns the instance of the first. */
+  const fillAfterNextCommit = (): number => {
+    const { log } = cluster.group(cluster.master);
+    const instanceId = log.applied + 1;
+    // It's called right after each instance.
+    const fills = (): boolean => {
+      if (log.applied === instanceId) setSpace(FULL);
+      return log.applied >= instanceId;
+    };
+    void log.waitUntil(fills, 1000);
+    return instanceId;
+  };
   const restart = async (ids = cluster.ids): Promise<void> => {
     for (const id of ids) cluster.kill(id);
     for (const id of ids) await cluster.startNode(id);
     await cluster.run(15_000);
   };
-  return { activity, cluster, events, restart, setSpace, strand, submit };
+  return { activity, cluster, events, fillAfterNextCommit, restart, setSpace, strand, submit };
 }
 
 test('events are in their stream when the command is answered, in the order of the commands of all machines', async () => {
@@ -188,15 +200,9 @@ test('waiting events survive a new version of their machine', async () => {
 });
 
 test('if only the events are late, the error, a repeat and the state of the key all say that the command was committed', async () => {
-  const { cluster, events, setSpace, submit } = await start();
+  const { cluster, events, fillAfterNextCommit, setSpace, submit } = await start();
   const { proposals, log } = cluster.group(cluster.master);
-  const instanceId = log.applied + 1;
-  const fillsDisk = (): boolean => {
-    if (log.applied === instanceId) setSpace(FULL);
-    return log.applied >= instanceId;
-  };
-  // It's called right after each instance, so the disk is full between the two commits.
-  void log.waitUntil(fillsDisk, 1000);
+  const instanceId = fillAfterNextCommit();
   const send = () => cluster.result(submit({ values: ['late'] }, { idempotencyKey: 'k' }));
   await assert.rejects(send(), {
     code: 'events-pending',
@@ -213,6 +219,17 @@ test('if only the events are late, the error, a repeat and the state of the key 
   await cluster.run(15_000);
   assert.deepEqual(await send(), { instanceId, index: 0, result: 1, replayed: true });
   assert.deepEqual(await events(), ['late']);
+});
+
+test('the answer that the events are late leaves a busy node enough time to send it before the caller gives up', async () => {
+  const { cluster, fillAfterNextCommit } = await start();
+  const { proposals } = cluster.group(cluster.master);
+  fillAfterNextCommit();
+  const deadline = cluster.time.now + 4000;
+  const call = proposals.submit({ machine: 'one', ...jsonDraft({ values: ['late'] }) }, { timeoutMs: 4000 });
+  await assert.rejects(cluster.result(call), { code: 'events-pending' });
+  const leftMs = deadline - cluster.time.now;
+  assert.ok(leftMs > 900 && leftMs < 1100, `${leftMs} ms of simulated time were left`);
 });
 
 test('a flood of events gets its machine refused with overloaded, and loses none that were accepted', async () => {
@@ -266,16 +283,10 @@ test('a node without its store answers when the events are appended, and not bef
 });
 
 test('a node without its store also says when only the events are late', async () => {
-  const { cluster, setSpace, submit } = await start();
+  const { cluster, fillAfterNextCommit, submit } = await start();
   const [node = ''] = cluster.others;
   await cluster.stopStore(node);
-  const { log } = cluster.group(cluster.master);
-  const instanceId = log.applied + 1;
-  const fillsDisk = (): boolean => {
-    setSpace(log.applied === instanceId ? FULL : UNLIMITED);
-    return log.applied >= instanceId;
-  };
-  void log.waitUntil(fillsDisk, 1000);
+  fillAfterNextCommit();
   await assert.rejects(cluster.result(submit({ values: ['x'] }, { node })), {
     code: 'events-pending',
     outcome: 'committed',
