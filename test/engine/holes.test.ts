@@ -45,6 +45,23 @@ test('a damaged record is not lost while a member that is down might have it, an
   assert.equal(await answerFor(cluster, 'b', first + 5), 'found');
 });
 
+test('a node that is killed right after a trim does not report the expired values as lost', async () => {
+  const { cluster } = await trimmed({ nodes: ['a'] });
+  const { first } = cluster.disk('a');
+  const isUntrimmed = () => cluster.disk('a').first === first;
+  while (isUntrimmed()) {
+    // The kill can leave the last one without an answer.
+    void Promise.allSettled([cluster.group('a').proposals.submit({ machine: 'log', ...jsonDraft('x') })]);
+    await cluster.time.run(cluster.time.now + 20, isUntrimmed);
+  }
+  const expired = cluster.disk('a').first - 1;
+  cluster.kill('a');
+  await cluster.startNode('a');
+  assert.equal(await answerFor(cluster, 'a', expired), 'instance-trimmed');
+  await cluster.run(5000);
+  assert.ok(cluster.events.every(({ name }) => name !== 'values-lost'));
+});
+
 /** Returns a cluster that has grown from one voter to three. Its last checkpoint still lists a as the only member. */
 async function grown() {
   const { cluster, first } = await trimmed({ nodes: ['a'] });

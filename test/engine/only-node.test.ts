@@ -92,7 +92,7 @@ test('a node with a trimmed log and a damaged checkpoint does not wait for the g
   const cluster = await started(3 * KEEP);
   const { checkpoints } = cluster.group('a');
   await cluster.result(checkpoints.setRetention({ keepInstances: KEEP, keepDays: 0 }));
-  await cluster.until('the log is trimmed', () => cluster.group('a').log.firstKept > 0);
+  await cluster.until('the log is trimmed', () => cluster.disk('a').first > 0);
   cluster.kill('a');
   cluster.damageCheckpoints('a');
   await cluster.startNode('a');

@@ -22,8 +22,7 @@ const PROFILES: readonly Profile[] = [
 
 /** Few seeds restore values. `npm run sim -- --profile NAME --seed N` shows what a seed does. */
 const MOVING_SEEDS: readonly (readonly [number, Profile])[] = [
-  [48, 'lost-pages'],
-  [77, 'lost-pages'],
+  [9, 'lost-pages'],
   [23, 'streams-on-full-disks'],
 ];
 

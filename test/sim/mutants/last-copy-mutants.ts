@@ -9,6 +9,12 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'interrupted-copies',
   ),
   scripted(
+    'a trim reaches the disk before the record that its instances have expired',
+    { 'expiry-precedes-the-trim': ['forgetDurably', 'forgetBelow'] },
+    'test/engine/holes.test.ts',
+    'a node that is killed right after a trim does not report the expired values as lost',
+  ),
+  scripted(
     'installing a checkpoint drops the open vote',
     { 'install-keeps-the-vote': instead('const open = [];') },
     'test/engine/last-copy.test.ts',

@@ -227,17 +227,17 @@ export class KeptLog {
   }
 
   /**
-   * Resolves when this node's disk says that the log before `firstKept` has expired. A trim leaves that to a later flush, so after a
-   * crash, the node might copy the trimmed entries back from a member that still has them.
+   * Like `forgetBelow`, but resolves when that is on this node's disk. Otherwise, after a crash, the node would look for the entries
+   * again, and either copy them back from a member that still has them, or report them as lost.
    *
-   * This also proves that the trims so far are on disk, which the ranges in memory don't, because they change before the store does.
+   * This also proves that the finished trims are on disk, which the ranges in memory don't, because they change before the store does.
    * After a failed trim, the store refuses writes until it is reopened. A write that was queued during that time would succeed on the
    * reopened store, which still has the entries, so a suspended group is refused here.
    */
-  async forgetDurably(): Promise<void> {
+  async forgetDurably(before = this.firstKept): Promise<void> {
     const { loop } = this.#group;
     if (loop.replica === null) throw new Error('the store failed or the group stopped before its trim was on disk');
-    this.forgetBelow(this.firstKept);
+    this.forgetBelow(before);
     const json = JSON.stringify(this.#forgotten);
     await loop.writeDurably({ type: 'variable', name: FORGOTTEN_VARIABLE, json });
   }

@@ -264,8 +264,11 @@ export class StoredLog {
     return this.#detaching;
   }
 
-  /** Deletes the records below this instance. Only trimmer.ts may call this. Resolves when the store has freed their space. */
-  async trim(before: InstanceId): Promise<void> {
+  /**
+   * Deletes the records below this instance. Only trimmer.ts may call this. They're no longer read from now on, but stay on disk until
+   * `recorded` resolves. Resolves when the store has freed their space.
+   */
+  async trim(before: InstanceId, recorded?: Promise<void>): Promise<void> {
     const { id, logCache, store } = this.#group;
     logCache.beginsAt(before);
     this.#chosen = clipRanges(this.#chosen, { first: before, end: END_OF_LOG });
@@ -273,7 +276,7 @@ export class StoredLog {
     this.#cuts++;
     this.#trims++;
     try {
-      await this.#extending;
+      await Promise.all([this.#extending, recorded]);
       await store.trim(id, before);
     } finally {
       this.#trims--;

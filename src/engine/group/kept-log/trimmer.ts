@@ -155,17 +155,21 @@ export class Trimmer implements StoreUser {
     return isUrgent || end <= before || before - first >= (replicated.applied + 1 - before) / TRIM_SHARE;
   }
 
-  /** Evicted values aren't forgotten, so they can still be read through this node, and are copied again when they fit. */
+  /**
+   * The disk first records that the instances have expired, and only then deletes them. After a crash, the node can have an earlier
+   * state, in which the retention still keeps them, and it would report them as lost if nothing explained why they're gone.
+   *
+   * Evicted values aren't forgotten, so they can still be read through this node, and are copied again when they fit.
+   */
   async #trim(before: InstanceId, firstValue: InstanceId): Promise<void> {
     const { backfill, keptLog, storedLog, trace } = this.#group;
-    const trimmed = storedLog.trim(before);
-    keptLog.forgetBelow(Math.min(before, firstValue));
+    const trimmed = storedLog.trim(before, keptLog.forgetDurably(Math.min(before, firstValue)));
     backfill.retry();
     try {
       await trimmed;
     } catch (error) {
       // These entries are no longer read, and the next trim removes them too.
-      trace({ name: 'trim-failed', level: 'warn', fields: { before, reason: String(error) } });
+      if (!this.#isClosed) trace({ name: 'trim-failed', level: 'warn', fields: { before, reason: String(error) } });
     }
   }
 }
