@@ -326,7 +326,8 @@ test('a crash right after a compaction does not bring deleted values back from a
 });
 
 test('a compaction fails if the store fails during its trim, and succeeds when it is repeated', async (t) => {
-  for (const keptDeletions of [0, 1]) {
+  const cases = [0, 1].flatMap((keptDeletions) => [false, true].map((isRewritten) => ({ keptDeletions, isRewritten })));
+  for (const { keptDeletions, isRewritten } of cases) {
     const cluster = await started({ leaseMs: 60_000 });
     await cluster.result(cluster.group('a').master.transfer('a'));
     const lines = await append(cluster, 's', 2);
@@ -339,15 +340,19 @@ test('a compaction fails if the store fails during its trim, and succeeds when i
       await remove(cluster, 'recent');
     }
     const { trim } = StoredLog.prototype;
-    const failing = t.mock.method(StoredLog.prototype, 'trim', function (this: StoredLog, before: number) {
-      if (before > deletion) {
+    type TrimArgs = Parameters<typeof trim>;
+    const failing = t.mock.method(StoredLog.prototype, 'trim', function (this: StoredLog, ...args: TrimArgs) {
+      if (args[0] > deletion) {
         cluster.failNextCommit('b', 'before');
         failing.mock.restore();
       }
-      return trim.call(this, before);
+      return trim.apply(this, args);
     });
+    // The rewrite succeeds if other groups delay it until the store is open again.
+    if (isRewritten) t.mock.method(SegmentStore.prototype, 'compact', async () => {}, { times: 1 });
     const compact = () => cluster.result(cluster.node('b').compact({ deadline: Infinity }));
-    await assert.rejects(compact(), { code: 'store-unavailable', message: /deleted values may still be on/ });
+    const message = isRewritten ? /before its trim was on disk/ : /deleted values may still be on/;
+    await assert.rejects(compact(), { code: 'store-unavailable', message });
     assert.ok(cluster.hasOnDisk('b', 'secret-value'));
     await cluster.until('b is ready', () => isReady(cluster, 'b'));
     assert.equal((await compact()).length, keptDeletions);

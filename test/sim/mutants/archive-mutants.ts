@@ -110,10 +110,10 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a time inside a hole is looked up in the pages that have its values',
   ),
   scripted(
-    'a compaction ends before its trim is recorded',
-    { 'erasure-survives-a-crash': instead(';') },
+    'a compaction does not confirm that its trim is on disk',
+    { 'erasure-confirms-its-trim': instead(';') },
     COPIES,
-    'a crash right after a compaction does not bring deleted values back from a member that was down',
+    'a compaction fails if the store fails during its trim, and succeeds when it is repeated',
   ),
   scripted(
     'a compaction takes a write to the reopened store as proof of its trim',
