@@ -156,7 +156,7 @@ export class Trimmer implements StoreUser {
   }
 
   /**
-   * The disk first records that the instances have expired, and only then deletes them. After a crash, the node can have an earlier
+   * Writes to disk that the instances have expired, and only then deletes them. After a crash, the node can restart with an earlier
    * state, in which the retention still keeps them, and it would report them as lost if nothing explained why they're gone.
    *
    * Evicted values aren't forgotten, so they can still be read through this node, and are copied again when they fit.

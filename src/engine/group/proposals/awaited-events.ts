@@ -1,4 +1,4 @@
-// Delays the answer to a command until its events are in their streams. Appending them needs a second commit
+// Delays the answer to a command until its events are in their streams. They're appended in a later instance
 // (state/outbox.ts). The outbox itself says which commands that concerns, so repeats and installed checkpoints need no special case.
 import type { Millis } from '../../../core/ids.js';
 import type { CommandPosition } from '../../../state/outbox.js';
