@@ -15,6 +15,12 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a node that is killed right after a trim does not report the expired values as lost',
   ),
   scripted(
+    'a trim does not wait for the record of the expiry',
+    { 'trim-outlives-a-copy': ['recorded', ''] },
+    'test/engine/kept-values.test.ts',
+    'a trim leaves its entries on disk until their expiry is recorded',
+  ),
+  scripted(
     'installing a checkpoint drops the open vote',
     { 'install-keeps-the-vote': instead('const open = [];') },
     'test/engine/last-copy.test.ts',
