@@ -24,6 +24,16 @@ export function beginSuite(test: RegisterTest, world: StoreWorld): void {
     assert.deepEqual(loaded.variables, new Map([['checkpoint', '{"version":699}']]));
   });
 
+  test('a trim moves it, and stores its variable', async () => {
+    const medium = await logOfTen(world);
+    const store = await world.opened(medium);
+    await store.trim('main', 4, { type: 'variable', name: 'forgotten', json: '{"before":4}' });
+    const next = await world.restarted(store, medium);
+    const loaded = await next.load('main');
+    assert.deepEqual(extentOf(loaded), [4, 9, []]);
+    assert.equal(loaded.variables.get('forgotten'), '{"before":4}');
+  });
+
   test('a gap after it is reported', async () => {
     const medium = await world.medium();
     const store = await world.opened(medium);

@@ -9,16 +9,16 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'interrupted-copies',
   ),
   scripted(
-    'a trim reaches the disk before the record that its instances have expired',
-    { 'expiry-precedes-the-trim': ['forgetDurably', 'forgetBelow'] },
+    'a trim does not record that its instances have expired',
+    { 'trim-records-the-expiry': instead('storedLog.trim(before)') },
     'test/engine/holes.test.ts',
     'a node that is killed right after a trim does not report the expired values as lost',
   ),
   scripted(
-    'a trim does not wait for the record of the expiry',
-    { 'trim-outlives-a-copy': ['recorded', ''] },
-    'test/engine/kept-values.test.ts',
-    'a trim leaves its entries on disk until their expiry is recorded',
+    'a trim waits for a flush, which a full disk can refuse',
+    { 'trim-outlives-a-copy': instead('await Promise.all([this.#extending, this.#flush([variable()])]);') },
+    'test/engine/out-of-space.test.ts',
+    'a node trims its log although the disk refuses every record until then',
   ),
   scripted(
     'installing a checkpoint drops the open vote',

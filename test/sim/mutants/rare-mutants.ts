@@ -531,7 +531,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a copied page undoes a trim',
-    { 'trim-outlives-a-copy': ['this.#extending,', ''] },
+    { 'trim-outlives-a-copy': skip },
     'test/engine/kept-values.test.ts',
     'a copied page does not bring back the entries that were trimmed during the write',
   ),

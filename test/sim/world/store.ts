@@ -2,14 +2,14 @@
 // process.
 import type { GroupId, InstanceId } from '../../../src/core/ids.js';
 import type { Random } from '../../../src/core/random.js';
-import type { GroupWrites, Space } from '../../../src/engine/log-store.js';
+import type { GroupWrites, Space, VariableWrite } from '../../../src/engine/log-store.js';
 import type { DiskEvent, DiskFile, OpenMode } from '../../../src/store/segments/disk.js';
 import { MemoryDisk, type MemoryFile } from '../../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import type { SimClock } from '../../simulated/clock.js';
 import { simulatedOptions } from '../../simulated/store.js';
 import type { Plan } from '../plan.js';
-import { namesCheckpoint, type SimDisk } from './disk.js';
+import { namesCheckpoint, type SimDisk, trimIn } from './disk.js';
 
 const DISK_BYTES = 1e9;
 
@@ -39,10 +39,10 @@ export class SimStore extends SegmentStore {
     this.#disk.isCommitting = false;
   }
 
-  override async trim(group: GroupId, before: InstanceId): Promise<void> {
+  override async trim(group: GroupId, before: InstanceId, variable?: VariableWrite): Promise<void> {
     this.trims++;
     try {
-      await super.trim(group, before);
+      await super.trim(group, before, variable);
     } finally {
       this.trims--;
     }
@@ -102,7 +102,7 @@ class ProcessDisk extends MemoryDisk {
     const { saveMs, crashBeforeSave, crashAfterSave, saveFailsBefore, saveFailsAfter, namingFails } = this.#plan;
     const extra = batch.some(({ writes }) => writes.some(namesCheckpoint)) ? namingFails / 2 : 0;
     this.#disk.isCommitting = true;
-    const isAwaited = batch.some(({ writes }) => writes.some(({ type }) => type !== 'begin'));
+    const isAwaited = batch.some(({ writes }) => writes.length > 0 && trimIn(writes) === undefined);
     this.#user.onFlush(() => {
       finish();
       this.#disk.apply(batch);

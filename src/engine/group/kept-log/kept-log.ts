@@ -18,7 +18,7 @@ import { isHole, readPage } from '../../../state/format/stream-page.js';
 import type { LogMark } from '../../../state/metadata/log-marks.js';
 import type { ReplicatedState } from '../../../state/replicated-state.js';
 import { InstanceLost, nullIfRefused, PaxmeshError } from '../../errors.js';
-import { clipRanges, type InstanceRange } from '../../log-store.js';
+import { clipRanges, type InstanceRange, type VariableWrite } from '../../log-store.js';
 import type { LogRequest } from '../../messages.js';
 import { describeRange, END_OF_LOG, rangeAt, rangesOf, unionOf, without } from '../../ranges.js';
 import { sleep } from '../../sleep.js';
@@ -227,19 +227,23 @@ export class KeptLog {
   }
 
   /**
-   * Like `forgetBelow`, but resolves when that is on this node's disk. Otherwise, after a crash, the node would look for the entries
-   * again, and either copy them back from a member that still has them, or report them as lost.
+   * Resolves when this node's disk says that the log before `firstKept` has expired. Otherwise, after a crash, the node might copy those
+   * entries back from a member that still has them.
    *
-   * This also proves that the finished trims are on disk, which the ranges in memory don't, because they change before the store does.
+   * This also proves that the trims so far are on disk, which the ranges in memory don't, because they change before the store does.
    * After a failed trim, the store refuses writes until it is reopened. A write that was queued during that time would succeed on the
    * reopened store, which still has the entries, so a suspended group is refused here.
    */
-  async forgetDurably(before = this.firstKept): Promise<void> {
+  async forgetDurably(): Promise<void> {
     const { loop } = this.#group;
     if (loop.replica === null) throw new Error('the store failed or the group stopped before its trim was on disk');
-    this.forgetBelow(before);
-    const json = JSON.stringify(this.#forgotten);
-    await loop.writeDurably({ type: 'variable', name: FORGOTTEN_VARIABLE, json });
+    this.forgetBelow(this.firstKept);
+    await loop.writeDurably(this.forgottenVariable);
+  }
+
+  /** The write that stores how far the log has expired by now. */
+  get forgottenVariable(): VariableWrite {
+    return { type: 'variable', name: FORGOTTEN_VARIABLE, json: JSON.stringify(this.#forgotten) };
   }
 
   get #forgotten(): Forgotten & { readonly version: -1 } {

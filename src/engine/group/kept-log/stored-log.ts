@@ -25,7 +25,13 @@
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
 import { TEACH_BYTES_MAX, TEACH_ENTRIES_MAX } from '../../../core/limits.js';
-import { clipRanges, type InstanceRange, type StoredGroup, type StoreWrite } from '../../log-store.js';
+import {
+  clipRanges,
+  type InstanceRange,
+  type StoredGroup,
+  type StoreWrite,
+  type VariableWrite,
+} from '../../log-store.js';
 import type { LogReply } from '../../messages.js';
 import { common, END_OF_LOG, rangeAt, rangesOf, unionOf, without } from '../../ranges.js';
 import type { GroupComponents } from '../group-components.js';
@@ -265,10 +271,11 @@ export class StoredLog {
   }
 
   /**
-   * Deletes the records below this instance. Only trimmer.ts may call this. They're no longer read from now on, but stay on disk until
-   * `recorded` resolves. Resolves when the store has freed their space.
+   * Deletes the records below this instance. Only trimmer.ts may call this. Resolves when the store has freed their space.
+   *
+   * The store writes `variable` with the deletion. It's a function, because a flush can store a newer value while the trim waits.
    */
-  async trim(before: InstanceId, recorded?: Promise<void>): Promise<void> {
+  async trim(before: InstanceId, variable?: () => VariableWrite): Promise<void> {
     const { id, logCache, store } = this.#group;
     logCache.beginsAt(before);
     this.#chosen = clipRanges(this.#chosen, { first: before, end: END_OF_LOG });
@@ -276,8 +283,8 @@ export class StoredLog {
     this.#cuts++;
     this.#trims++;
     try {
-      await Promise.all([this.#extending, recorded]);
-      await store.trim(id, before);
+      await this.#extending;
+      await store.trim(id, before, variable?.());
     } finally {
       this.#trims--;
     }

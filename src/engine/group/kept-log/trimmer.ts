@@ -156,20 +156,22 @@ export class Trimmer implements StoreUser {
   }
 
   /**
-   * Writes to disk that the instances have expired, and only then deletes them. After a crash, the node can restart with an earlier
-   * state, in which the retention still keeps them, and it would report them as lost if nothing explained why they're gone.
+   * The store records that the instances have expired in the same write that deletes them. After a crash, the node can restart with an
+   * earlier state, in which the retention still keeps them, and it would report them as lost if nothing explained why they're gone.
+   * The trim must not wait for a flush to record that, because a full disk can refuse every flush until the trim has freed some space.
    *
    * Evicted values aren't forgotten, so they can still be read through this node, and are copied again when they fit.
    */
   async #trim(before: InstanceId, firstValue: InstanceId): Promise<void> {
     const { backfill, keptLog, storedLog, trace } = this.#group;
-    const trimmed = storedLog.trim(before, keptLog.forgetDurably(Math.min(before, firstValue)));
+    const trimmed = storedLog.trim(before, () => keptLog.forgottenVariable);
+    keptLog.forgetBelow(Math.min(before, firstValue));
     backfill.retry();
     try {
       await trimmed;
     } catch (error) {
       // These entries are no longer read, and the next trim removes them too.
-      if (!this.#isClosed) trace({ name: 'trim-failed', level: 'warn', fields: { before, reason: String(error) } });
+      trace({ name: 'trim-failed', level: 'warn', fields: { before, reason: String(error) } });
     }
   }
 }
