@@ -34,6 +34,23 @@ export function beginSuite(test: RegisterTest, world: StoreWorld): void {
     assert.equal(loaded.variables.get('forgotten'), '{"before":4}');
   });
 
+  test('if a trim and a commit write the same variable at once, the later call wins', async () => {
+    const medium = await logOfTen(world);
+    const store = await world.opened(medium);
+    const variable = (name: string, by: string) => ({ type: 'variable', name, json: `"${by}"` }) as const;
+    await Promise.all([
+      store.commit(one('main', variable('a', 'commit'))),
+      store.trim('main', 2, variable('a', 'trim')),
+    ]);
+    await Promise.all([
+      store.trim('main', 4, variable('b', 'trim')),
+      store.commit(one('main', variable('b', 'commit'))),
+    ]);
+    const next = await world.restarted(store, medium);
+    const { variables } = await next.load('main');
+    assert.deepEqual([variables.get('a'), variables.get('b')], ['"trim"', '"commit"']);
+  });
+
   test('a gap after it is reported', async () => {
     const medium = await world.medium();
     const store = await world.opened(medium);
