@@ -1,5 +1,6 @@
-// Delays the answer to a command until its events are in their streams. They're appended in a later instance
-// (state/outbox.ts). The outbox itself says which commands that concerns, so repeats and installed checkpoints need no special case.
+// Delays the answer to a command until the events that its machine has added are in their streams, so that the caller can read
+// them. They're appended in a later instance (state/outbox.ts). This class only asks the outbox whether it still has a row for
+// the command, so repeated requests and installed checkpoints need no special case.
 import type { Millis } from '../../../core/ids.js';
 import type { CommandPosition } from '../../../state/outbox.js';
 import { PaxmeshError } from '../../errors.js';
@@ -12,8 +13,8 @@ import type { CallerResult, CommandResult, Settle } from './proposal.js';
 type Uses = Pick<GroupComponents, 'budget' | 'clock' | 'replicated'>;
 
 /**
- * The share of a request's time after which it no longer waits for events. The caller must learn that its command was committed before it
- * gives up, even from a busy node, or it could only report an unknown outcome.
+ * A request waits for its events for at most this share of its time, and then gets `events-pending`. That answer must reach the
+ * caller before it gives up, even from a busy node, or it wouldn't learn that its command was committed.
  */
 const WAITING_SHARE = 3 / 4;
 
@@ -34,7 +35,10 @@ export class AwaitedEvents {
     return this.#waits.size;
   }
 
-  /** Returns a callback that passes each result on to `settle` when its events are appended, or marked as late. Called when a request begins. */
+  /**
+   * Wraps `settle`, so that each result is passed on when its events are appended. If that takes too long, the result is marked
+   * with `hasPendingEvents`. Must be called when the request begins, because it measures the time left until `deadline`.
+   */
   after(settle: Settle, deadline: Millis): Settle {
     const { budget, clock, replicated } = this.#group;
     const until = deadline - (1 - WAITING_SHARE) * (deadline - clock.now());
@@ -55,7 +59,7 @@ export class AwaitedEvents {
     };
   }
 
-  /** Calls `release` with the results when none of them has events that wait, which can be immediately, or at `until`. */
+  /** Calls `release` once the events of all results are appended, which can be immediately, and at `until` at the latest. */
   hold<Result extends CommandResult>(
     results: readonly Result[],
     until: Millis,
@@ -68,13 +72,14 @@ export class AwaitedEvents {
       timer.cancel();
       if (this.#waits.delete(wait)) release(results.map((result) => this.marked(result)));
     };
-    // Repeats have earlier positions, so the last result isn't always the last to be complete.
+    // Events are appended in log order, so it's enough to wait for the highest position. That isn't always the last result's,
+    // because a repeated request has the position of its first command.
     const wait = { position: waiting.reduce((one, other) => (isAfter(one, other) ? one : other)), end };
     const timer = clock.after(Math.max(0, until - clock.now()), end);
     this.#waits.add(wait);
   }
 
-  /** Returns the result with an outcome that says if its events still wait. */
+  /** Returns the result, marked with `hasPendingEvents` if its events aren't appended yet. */
   marked<Result extends CommandResult>(result: Result): Result {
     return this.#isWaiting(result) ? { ...result, outcome: withPendingEvents(result.outcome) } : result;
   }
@@ -84,7 +89,7 @@ export class AwaitedEvents {
     for (const wait of this.#waits) if (!this.#group.replicated.features.outbox.has(wait.position)) wait.end();
   }
 
-  /** Answers all callers now. Their events are appended by another node. */
+  /** Answers all waiting callers immediately, because this node is stopping. Another node will append their events. */
   abandon(): void {
     for (const wait of this.#waits) wait.end();
   }

@@ -48,11 +48,11 @@ interface Uses
   readonly isMaster: () => boolean;
 }
 
-/** Work that can't be proposed, for example because the disk is full, is looked at again after this time. */
+/** Work that can't be proposed, for example because the disk is full, is retried after this time. */
 const RETRY_MS = 250;
 /** The pause between two values with timers. */
-const NEXT_MS = 20;
-/** Longest pause of a machine whose due commands fail. The pause is NEXT_MS at first, and doubles with each failure. */
+const TIMER_PAUSE_MS = 20;
+/** Longest pause of a machine whose due commands fail. The pause is TIMER_PAUSE_MS at first, and doubles with each failure. */
 const FAILED_MS_MAX = 30_000;
 /** The maximum number of commands in a lane. */
 const LANE_COMMANDS_MAX = 1000;
@@ -75,13 +75,13 @@ export class DueWork {
   /** When the last entry was applied, and whether this process has proposed it. */
   #appliedAt: Millis = 0;
   #isLastProposer = false;
-  /** The oldest row of the outbox, and since when it has been that. */
+  /** The oldest row of the outbox, and when this node first saw it at the front. */
   #oldest: { readonly row: CommandEvents | undefined; readonly since: Millis } = { row: undefined, since: 0 };
-  /** Machines whose last due command failed. Each waits alone, so that the others keep their times. */
+  /** Backoff for each machine whose last due command failed or was postponed, so that it doesn't delay the other machines. */
   readonly #pauses = new Map<object, { readonly ms: Millis; readonly until: Millis }>();
   /** How many timers of each machine fired in the last instance that had any, and when that was applied. */
   readonly #fired = new Map<object, { readonly count: number; readonly at: Millis }>();
-  /** Machines whose failure was traced. They get no timer, but still apply commands. */
+  /** Machines whose `due` or `dueAtMs` has thrown, so that this is only logged once. */
   readonly #failed = new Set<MachineState>();
 
   constructor(group: Uses) {
@@ -94,26 +94,34 @@ export class DueWork {
     return now >= this.#timersAt || now >= this.#eventsAt;
   }
 
-  /** Whether something is due before this time that counts the group's time, which a restart of all nodes can set back. */
+  /**
+   * Returns whether a timer or an expiry that counts the group's time is due before `at`, by this node's clock. See IdleLease.
+   */
   needsTimeBefore(at: Millis): boolean {
-    return this.#machines.some((machine) => this.#byGroupTime(machine) < at);
+    return this.#machines.some((machine) => this.#nextDueByGroupTime(machine) < at);
   }
 
-  /** Sets the deadline. Must be called when the state, the master or the connections have changed, and when the wall clock might have. */
+  /**
+   * Sets the deadline. Must be called when the state, the master or the connections change, or the wall clock might have been
+   * set.
+   */
   plan(): void {
     const { loop, replicated } = this.#group;
     let at = NEVER;
-    for (const machine of this.#machines) at = Math.min(at, this.#afterPause(machine, this.#dueWhenMs(machine)));
-    this.#timersAt = at === NEVER ? NEVER : this.#turnForTimers(Math.max(this.#pausedUntil, at));
+    for (const machine of this.#machines) at = Math.min(at, this.#afterPause(machine, this.#nextDue(machine)));
+    this.#timersAt = at === NEVER ? NEVER : this.#timersProposedAt(Math.max(this.#pausedUntil, at));
     const hasEvents = replicated.features.outbox.size > 0 && this.#group.time.isRunning;
-    this.#eventsAt = hasEvents ? this.#afterPause(replicated.features, this.#turnForEvents()) : NEVER;
+    this.#eventsAt = hasEvents ? this.#afterPause(replicated.features, this.#eventsProposedAt()) : NEVER;
     loop.deadlines.set('machines', Math.min(this.#timersAt, this.#eventsAt));
   }
 
-  /** Called at the deadline. The event loop then asks for a value, and asks again at the next deadline if that wasn't possible. */
+  /**
+   * Called at the deadline, after which the event loop asks for a value. Sets a deadline for a retry, in case none can be
+   * proposed.
+   */
   tick(now: Millis): void {
     this.plan();
-    // Events that wait for space must not delay the next timer.
+    // Timers and events are retried separately, so that events that wait for disk space don't delay the next timer.
     const next = (at: Millis): Millis => (at > now ? at : now + RETRY_MS);
     this.#group.loop.deadlines.set('machines', Math.min(next(this.#timersAt), next(this.#eventsAt)));
   }
@@ -122,14 +130,14 @@ export class DueWork {
   take(timeMs: Millis): readonly Lane[] {
     const { clock, replicated } = this.#group;
     const now = clock.now();
-    // Events join any value of this node, because that causes no competition.
+    // Events go into any value that this node proposes anyway, whoever's turn it is, because that adds no competing proposer.
     const hasEvents = replicated.features.outbox.size > 0 && this.#afterPause(replicated.features, now) <= now;
     if (!hasEvents && now < this.#timersAt) return NO_LANES;
     const lanes = hasEvents ? [this.#events()] : [];
     if (now >= this.#timersAt) {
       const moment = { timeMs, wallMs: Math.floor(clock.wallMs()) };
       lanes.push(...this.#machines.map((machine) => this.#laneOf(machine, moment, now)));
-      this.#pausedUntil = now + NEXT_MS;
+      this.#pausedUntil = now + TIMER_PAUSE_MS;
       this.tick(now);
     }
     return lanes.filter((lane) => lane !== null);
@@ -157,26 +165,27 @@ export class DueWork {
   /** Every node counts the failures. Otherwise another node would propose the command while the master pauses. */
   #countFailure(machine: object, hasFailed: boolean, now: Millis): void {
     if (!hasFailed) return void this.#pauses.delete(machine);
-    const ms = Math.min(2 * (this.#pauses.get(machine)?.ms ?? NEXT_MS / 2), FAILED_MS_MAX);
+    const ms = Math.min(2 * (this.#pauses.get(machine)?.ms ?? TIMER_PAUSE_MS / 2), FAILED_MS_MAX);
     this.#pauses.set(machine, { ms, until: now + ms });
   }
 
   // ------------------------------------------------------------------------------------ when, by the clock of this node
 
-  /** Without a quorum, the group's time stops, and dates can't fire either. */
-  #dueWhenMs(machine: MachineState): Millis {
+  /** Returns when the machine's next work is due. That's NEVER without a quorum, because nothing could be committed. */
+  #nextDue(machine: MachineState): Millis {
     const { clock, replicated, time } = this.#group;
     const { name, definedTimers: timers } = machine;
     if (timers?.size === 0 || !time.isRunning) return NEVER;
     if (timers !== undefined && replicated.features.outbox.isFullFor(name, true)) return NEVER;
-    const byTime = this.#byGroupTime(machine);
+    const byTime = this.#nextDueByGroupTime(machine);
     const wallMs = timers?.nextAt('wallMs') ?? null;
-    // Another node can't tell a late master from its own clock being ahead, so it only fires dates when the master is gone.
+    // Only the master fires timers that aim at a date, unless it's gone. If another node sees that one is overdue, it can't tell
+    // whether the master is late or its own wall clock is ahead.
     if (wallMs === null || (this.#isMasterLive && !this.#group.isMaster())) return byTime;
     return Math.min(byTime, clock.now() + wallMs - Math.floor(clock.wallMs()));
   }
 
-  #byGroupTime(machine: MachineState): Millis {
+  #nextDueByGroupTime(machine: MachineState): Millis {
     const timeMs =
       machine.definedTimers === undefined ? this.#dueAtMs(machine) : machine.definedTimers.nextAt('timeMs');
     return timeMs === null ? NEVER : (this.#group.time.whenMs(timeMs) ?? NEVER);
@@ -186,29 +195,34 @@ export class DueWork {
     return Math.max(at, this.#pauses.get(machine)?.until ?? at);
   }
 
-  #turnForTimers(at: Millis): Millis {
+  /** Returns when this node proposes timers that are due at `at`: on time if it's the master, and otherwise after a delay. */
+  #timersProposedAt(at: Millis): Millis {
     const { clock, isMaster, lease, tracker } = this.#group;
     const isMasterLive = this.#isMasterLive;
     // A node that has taken over from a master that is gone continues without waiting again.
     if (isMaster() || (this.#isLastProposer && !isMasterLive)) return at;
     const master = lease.state?.node ?? null;
-    // Entries only show that the master works if it's connected, because other nodes add entries while it's gone.
+    // While the master is connected, each applied entry is a sign that it works, and restarts the delay. Once it's disconnected,
+    // entries come from other nodes, so they must not postpone the takeover any further.
     const lostAt = master === null || isMasterLive ? NEVER : clock.now() - tracker.awayMs(master, clock.now(), true);
-    return Math.max(at, Math.min(this.#appliedAt, lostAt)) + this.#standInMs;
+    return Math.max(at, Math.min(this.#appliedAt, lostAt)) + this.#takeoverDelayMs;
   }
 
-  /** Other entries don't delay a takeover, because a master with a full disk still fires timers, but appends no events. */
-  #turnForEvents(): Millis {
+  /**
+   * Returns when this node proposes the oldest events. Unlike for timers, new entries don't restart the delay, because a master
+   * with a full disk keeps committing timers while it appends no events.
+   */
+  #eventsProposedAt(): Millis {
     const { clock, isMaster, replicated } = this.#group;
     const row = replicated.features.outbox.oldest;
     if (row !== this.#oldest.row) this.#oldest = { row, since: clock.now() };
     const { since } = this.#oldest;
     if (this.#isLastProposer) return since;
-    return since + (isMaster() ? RETRY_MS : this.#standInMs);
+    return since + (isMaster() ? RETRY_MS : this.#takeoverDelayMs);
   }
 
   /** How long this node waits before it takes over. Each voter waits longer than the previous one. */
-  get #standInMs(): Millis {
+  get #takeoverDelayMs(): Millis {
     const { self, tracker } = this.#group;
     const rank = votersOf(tracker.current).findIndex(({ id }) => id === self);
     return rank < 0 ? NEVER : STAND_IN_MS * (rank + 1);
@@ -219,9 +233,9 @@ export class DueWork {
     return master !== null && this.#group.tracker.isLive(master);
   }
 
-  // ------------------------------------------------------------------------------------ what
+  // ------------------------------------------------------------------------------------ the lanes of a value
 
-  /** Events add to streams, so they wait on a full disk, which needs its reserve for the commands that free space. */
+  /** Returns the lane that appends events, or null on a full disk, whose reserve is kept for the commands that free space. */
   #events(): Lane | null {
     const { admission, ids, replicated } = this.#group;
     const { oldest, size } = replicated.features.outbox;
@@ -247,7 +261,7 @@ export class DueWork {
     return admission.admitsGrowth(VALUE_BYTES_MAX) ? lane : { ...lane, length: 1 };
   }
 
-  /** The log gets each timer's own command, so that readers see it like any other. */
+  /** Returns the lane of a machine's due timers. Each is logged as the command that was set, so readers see it like any other. */
   #timers(machine: MachineState, timers: Timers, moment: Moment, now: Millis): Lane | null {
     const { ids, replicated } = this.#group;
     if (replicated.features.outbox.isFullFor(machine.name, true)) return null;
@@ -268,9 +282,9 @@ export class DueWork {
     const version = used === null ? 1 : reports.nextVersion(machine.name, used, 1);
     // The machine is new, and other nodes don't have it yet.
     if (version === 0) return this.#postpone(machine, now);
-    const lane = this.#ask(machine, () => {
+    const lane = this.#callMachine(machine, () => {
       const draft = notPromise(machine.due?.(timeMs, { version }));
-      // Only the tables have several names for their commands.
+      // The built-in features share one machine with several names, and its draft says which one is meant.
       const name = replicated.machine(draft?.machine ?? '') === machine ? (draft?.machine as string) : machine.name;
       const command = ids.engineCommand(name, checkedDraft('due', draft, settings.valueBytesMax));
       return { length: 1, commandAt: () => command };
@@ -279,19 +293,19 @@ export class DueWork {
   }
 
   #postpone(machine: MachineState, now: Millis): null {
-    this.#pauses.set(machine, { ms: NEXT_MS, until: now + RETRY_MS });
+    this.#pauses.set(machine, { ms: TIMER_PAUSE_MS, until: now + RETRY_MS });
     return null;
   }
 
   #dueAtMs(machine: MachineState): Millis | null {
-    return this.#ask(machine, () => {
+    return this.#callMachine(machine, () => {
       const { dueAtMs = null } = machine;
       return Number.isFinite(dueAtMs) ? dueAtMs : null;
     });
   }
 
   /** Returns null when the machine throws. */
-  #ask<T>(machine: MachineState, call: () => T): T | null {
+  #callMachine<T>(machine: MachineState, call: () => T): T | null {
     try {
       return call();
     } catch (error) {

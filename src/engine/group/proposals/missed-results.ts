@@ -1,5 +1,9 @@
-// A node that installs a checkpoint skips instances, which can hold commands of its callers. It then proposes them again, and only sees
-// their copies being refused. This class finds the original commands in the kept log and reports their outcomes.
+// Finds the results of commands that were chosen in instances that this node has skipped.
+//
+// Suppose that a caller's command is chosen at instance 100 while this node lags, and that the node then installs a checkpoint of
+// instance 150. It never applies instance 100, so it proposes the command again, and the copy is refused as `duplicate`. That
+// proves that the command was decided, but not where or with which result. So this class searches the kept log for the first
+// copy, and reports as much of the outcome as the log has.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
@@ -49,9 +53,9 @@ interface Request {
 export class MissedResults {
   readonly #group: Uses;
   readonly #log: Pick<KeptLog, 'firstKept' | 'read'>;
-  /** They share the next search, because thousands of calls can have missed the same instances. */
+  /** Requests that wait for the next search. They share it, because thousands of calls can have missed the same instances. */
   #waiting: Request[] = [];
-  /** Those of the running search, or null. */
+  /** The requests that the running search will answer, or null if none is running. */
   #searching: readonly Request[] | null = null;
 
   constructor(group: Uses, log: Pick<KeptLog, 'firstKept' | 'read'>) {
@@ -60,8 +64,8 @@ export class MissedResults {
   }
 
   /**
-   * Returns a callback that passes its results on to `settle`, with those of the first commands in the place of copies. A copy stays if
-   * the log no longer has the first one. Must be called before the commands are proposed.
+   * Wraps `settle`, so that each `duplicate` result is replaced with the result of the first copy, unless the log no longer has
+   * that. Must be called before the commands are proposed, because the search begins after the instance that is applied now.
    */
   completing(settle: Settle, deadline: Millis): Settle {
     const from = this.#group.replicated.applied + 1;
@@ -125,7 +129,7 @@ export class MissedResults {
     return found;
   }
 
-  /** Returns nothing while neither this node nor a member that answers has the entries. */
+  /** Returns an empty list if the entries can't be read right now, either from this node or from another member. */
   async #read(from: InstanceId, limit: number): Promise<readonly Entry[]> {
     try {
       return await this.#log.read(from, limit, PAGE_BYTES);
@@ -138,7 +142,7 @@ export class MissedResults {
   #collect({ instance, value }: Entry, found: Map<number, CallerResult>): void {
     const { origin, replicated } = this.#group;
     const { refusals } = replicated.metadata;
-    // Without its refusals, every command would look applied.
+    // The state no longer knows which commands of this instance were refused, so all of them would look applied.
     if (instance < refusals.forgottenBefore) return;
     for (const [index, command] of readValue(value.bytes, LOG).commands.entries()) {
       const { sequence } = command.id;

@@ -32,6 +32,7 @@ interface Uses
   readonly queue: ProposalQueue;
 }
 
+/** How soon `decide` runs again while callers wait, and while only commands of the engine do. */
 const RETRY_MS = 20;
 const IDLE_RETRY_MS = 1000;
 const LINGER_MS = 3;
@@ -39,15 +40,18 @@ const LINGER_MS = 3;
 export class NextValue {
   readonly #group: Uses;
   /** Whether the last value of this node was proposed within LINGER_MS after the previous entry. */
-  #isBusy = false;
+  #isBackToBack = false;
 
   constructor(group: Uses) {
     this.#group = group;
   }
 
-  /** If values follow each other closely, `chosen` shares a frame with the next `accept`, which saves each voter a wake-up. */
+  /**
+   * How long a `chosen` message can be held back. If values follow each other closely, it then shares a frame with the next
+   * `accept`, which saves each voter a wake-up. It isn't held back while callers on other nodes wait for it.
+   */
   get lingerMs(): Millis {
-    return this.#isBusy && this.#group.queue.open.forwarded === 0 ? LINGER_MS : 0;
+    return this.#isBackToBack && this.#group.queue.open.forwarded === 0 ? LINGER_MS : 0;
   }
 
   /** Returns a value to propose here, or null. */
@@ -62,7 +66,7 @@ export class NextValue {
     const isForwarding = this.#forward(replica, now);
     const mayPropose = replica.canPropose && tracker.hasQuorum(replica.membership);
     const value = mayPropose ? this.#waitingValue(replica, isForwarding, now) : null;
-    if (value === null) this.#tryAgain(now);
+    if (value === null) this.#scheduleRetry(now);
     return value;
   }
 
@@ -71,7 +75,7 @@ export class NextValue {
     const { forwarder } = this.#group;
     const substitute = forwarder.substitute(now);
     if (substitute !== null) forwarder.forwardTo(substitute, now);
-    this.#tryAgain(now);
+    this.#scheduleRetry(now);
   }
 
   /** Returns the value for instance 0, which creates the cluster with this node as master. Proposals wait until it is chosen. */
@@ -88,8 +92,9 @@ export class NextValue {
   }
 
   /**
-   * Whether the database of a machine has later instances than the log, and no other node has them: `paxmesh recover` has
-   * continued the log without them. They stay empty, because the machine would skip their commands.
+   * Returns whether the open instance must be filled with an empty value. After `paxmesh recover`, the log can end before the
+   * last instance in a machine's own database. The machine would skip new commands in the instances up to that one, so they must
+   * not get any. This is only done by a sole voter, because otherwise another node might have the original values.
    */
   #hasLostInstances({ membership, open }: Replica): boolean {
     const { applied, databases } = this.#group.replicated;
@@ -112,32 +117,36 @@ export class NextValue {
     const { timeMs } = time;
     const isApplied = replicated.applied === replica.open - 1 && replicated.isWhole && !health.isCorrupt;
     const mayWait = isApplied && !isForwarding;
-    if (mayWait && this.#waits(now)) return null;
-    // Commands run on the state after the last instance. Only the lease does not wait for that.
+    if (mayWait && this.#waitForMore(now)) return null;
+    // Commands must run on the state after the previous instance, so they wait until it's applied. The engine's system commands
+    // don't run before they're chosen, so a slow state machine can't delay the renewal of the lease.
     const value = isApplied ? builder.seal(replica.open, timeMs, isForwarding) : builder.sealSystem(timeMs);
     if (value === null) {
-      if (mayWait) this.#waits(now);
+      if (mayWait) this.#waitForMore(now);
       return null;
     }
-    // Callers on other nodes can be waiting for the events in this value.
-    this.#isBusy = now - queue.lastApplied.at <= LINGER_MS && replicated.features.outbox.size === 0;
+    // A value with events doesn't linger, because callers on other nodes can be waiting for those events.
+    this.#isBackToBack = now - queue.lastApplied.at <= LINGER_MS && replicated.features.outbox.size === 0;
     time.proposed(value, timeMs);
     rounds.proposed(replica.open, value);
     return value;
   }
 
   /** Returns whether the next value waits for more commands, and sets the deadline for it. */
-  #waits(now: Millis): boolean {
+  #waitForMore(now: Millis): boolean {
     const until = this.#group.builder.waitsUntil(now);
     if (until !== null) this.#group.loop.deadlines.set('value', until);
     return until !== null;
   }
 
-  /** Some reasons for waiting end without an event, such as the pause after a refused forward. */
-  #tryAgain(now: Millis): void {
+  /**
+   * Asks for another `decide`, because some reasons for waiting end without an event, such as the pause after a refused forward.
+   */
+  #scheduleRetry(now: Millis): void {
     const { loop, queue } = this.#group;
     if (!queue.hasWork) return;
-    // Without a quorum, the engine's own commands wait in all groups, for as long as the outage lasts.
+    // If no caller waits, retry rarely and together with the other groups. Without a quorum, every group has a lease command
+    // waiting for as long as the outage lasts.
     loop.deadlines.setBy('value', queue.open.size === 0 ? sharedMoment(now + RETRY_MS, IDLE_RETRY_MS) : now + RETRY_MS);
   }
 }

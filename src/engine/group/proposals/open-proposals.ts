@@ -1,4 +1,5 @@
-// The unsettled proposals of callers and peers, wherever they are. Only this class changes their totals.
+// The set of unanswered proposals of callers and peers, whether they're waiting or in an attempt. It enforces the limits on their
+// number and size, so every change to a proposal's commands must go through this class.
 import type { Command } from '../../../state/format/command.js';
 import { PaxmeshError } from '../../errors.js';
 import { PENDING_MAX } from '../../limits.js';
@@ -8,7 +9,7 @@ import { FULL_COMMANDS, type Proposal } from './proposal.js';
 export class OpenProposals {
   readonly #memory: Pick<MemoryBudget, 'waitingBytes' | 'waitingBytesMax'>;
   readonly #all = new Set<Proposal>();
-  /** The proposals of this node's callers, by their first command. None has more than FULL_COMMANDS. */
+  /** The proposals of this node's callers, by the sequence number of their first command. */
   readonly #bySequence = new Map<number, Proposal>();
   #bytes = 0;
   #calls = 0;
@@ -46,7 +47,7 @@ export class OpenProposals {
     return this.#all.values();
   }
 
-  /** Returns the proposal that has the command of a caller on this node. */
+  /** Returns the proposal of a local caller that contains this sequence number. It has at most FULL_COMMANDS consecutive ones. */
   find(sequence: number): Proposal | undefined {
     let first = sequence;
     while (first > Math.max(0, sequence - FULL_COMMANDS) && !this.#bySequence.has(first)) first--;
@@ -57,7 +58,7 @@ export class OpenProposals {
   /** Throws overloaded. */
   add(proposal: Proposal): void {
     this.#checkLimits(proposal.bytes);
-    this.#enter(proposal);
+    this.#insert(proposal);
   }
 
   /** Adds the command of one more call to a shared proposal. Throws overloaded. */
@@ -74,7 +75,7 @@ export class OpenProposals {
     this.#count(proposal, -1);
     const rest = proposal.split(count);
     this.#count(proposal, 1);
-    this.#enter(rest);
+    this.#insert(rest);
     return rest;
   }
 
@@ -86,7 +87,7 @@ export class OpenProposals {
     return true;
   }
 
-  #enter(proposal: Proposal): void {
+  #insert(proposal: Proposal): void {
     this.#all.add(proposal);
     this.#count(proposal, 1);
     if (proposal.source.type === 'caller') this.#bySequence.set(proposal.sequence, proposal);

@@ -6,7 +6,10 @@ export class ProposalIds {
   readonly #origin: string;
   readonly #engineOrigin: string;
   #commands = 0;
-  /** Counted separately, because a burst of timers would push a caller's command out of the window of ExecutedCommands. */
+  /**
+   * The engine's commands have their own origin and counter. ExecutedCommands only tracks a window of recent sequence numbers for
+   * each origin, and treats older ones as executed, so a burst of timers could make a caller's waiting command look like a copy.
+   */
   #engineCommands = 0;
   #values = 0;
 
@@ -34,7 +37,10 @@ export class ProposalIds {
     return Math.max(this.#commands, this.#engineCommands, this.#values);
   }
 
-  /** Must be called if this process had the group before, because new commands and values would look like copies of earlier ones. */
+  /**
+   * Must be called if this process has hosted the group before. Its origin is the same, so ids that started at 0 again would look
+   * like copies of earlier commands and values.
+   */
   continueFrom(unusedNumber: number): void {
     this.#commands = unusedNumber;
     this.#engineCommands = unusedNumber;
