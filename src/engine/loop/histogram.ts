@@ -1,9 +1,9 @@
-/** Upper bounds of all counts except the last one. */
+/** Upper bounds of the buckets. One more bucket counts everything above them. */
 export const LATENCY_SECONDS: readonly number[] = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
 
-/** Counts latencies by size. Adding one must not allocate, because it happens for every commit and every response. */
+/** A histogram of latencies. `add` must not allocate, because it runs for every commit and every response. */
 export class Histogram {
   readonly counts = new Array<number>(LATENCY_SECONDS.length + 1).fill(0);
   sum = 0;

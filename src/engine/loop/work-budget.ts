@@ -1,8 +1,10 @@
-// Divides work among turns of the event loop, so that no client can block everything else.
+// Cooperative scheduling for long work, such as answering thousands of callers or scanning a large request. Node.js has one
+// thread, so such work would delay votes and lease renewals. All of it therefore shares a budget of about 10 ms per turn of
+// Node.js's event loop, and whatever doesn't fit continues in a later turn.
 import type { Millis } from '../../core/ids.js';
 import type { Clock } from '../ports.js';
 
-/** Work that fits into one turn. Callers estimate their work, because no time passes during a turn in simulations. */
+/** The budget of a turn. Callers charge it with estimates, because the clock doesn't advance during a turn in simulations. */
 const TURN_MICROS = 10_000;
 /**
  * Time limit for a turn, because some estimates are too low: code may run for the first time, and users' machines may
@@ -15,25 +17,26 @@ const SCAN_MICROS = 500;
 export const BYTES_PER_MICRO = 40;
 /** Estimated time to answer a request or to send a frame. */
 export const ANSWER_MICROS = 50;
+/** How many callers of `Waiters.wait` share one promise, and are therefore resumed in the same turn. */
 const BATCH_MAX = 100;
-/** Even if requests use up every turn, this many followers continue in each. */
-const FOLLOWERS_MIN = 20;
+/** At least this many watchers are resumed in each turn, so that other work can't starve them. */
+const WATCHERS_MIN = 20;
 
 interface Work {
   readonly work: () => void;
   readonly micros: number;
 }
 
-/** The turns of one process. All long work must share them. */
+/** There is one budget for the whole node, and all long work must use it. */
 export class WorkBudget {
   readonly #clock: Pick<Clock, 'now' | 'defer'>;
   /** Work for later turns, in order. */
   #waiting: Work[] = [];
-  /** Resumes each waiting loop. */
+  /** The callbacks that resume the loops that wait in `next`. */
   #loops: (() => void)[] = [];
-  /** Resumes each follower of changes that waits for a turn, in order. */
-  #followers: (() => void)[] = [];
-  #left = 0;
+  /** The callbacks that resume the watchers (feeds and long polls) that wait for a turn, in order. */
+  #watchers: (() => void)[] = [];
+  #leftMicros = 0;
   /** When work began in this turn, or null. */
   #beganAt: Millis | null = null;
 
@@ -41,17 +44,17 @@ export class WorkBudget {
     this.#clock = clock;
   }
 
-  /** Whether this turn has done enough. */
+  /** Whether this turn's budget is used up. */
   get isOver(): boolean {
-    return this.#beganAt !== null && (this.#left <= 0 || this.#clock.now() - this.#beganAt >= TURN_MS);
+    return this.#beganAt !== null && (this.#leftMicros <= 0 || this.#clock.now() - this.#beganAt >= TURN_MS);
   }
 
   spend(micros: number): void {
     this.#begin();
-    this.#left -= micros;
+    this.#leftMicros -= micros;
   }
 
-  /** Runs the work now, or in a later turn if this one has done enough. */
+  /** Runs the work immediately, or in a later turn if the budget is used up. `micros` is its estimated duration. */
   schedule(work: () => void, micros: number): void {
     if (this.isOver) this.#waiting.push({ work, micros });
     else {
@@ -61,18 +64,21 @@ export class WorkBudget {
   }
 
   /**
-   * Continues a client that follows changes, now or in a later turn. There can be thousands of them after each write, so
-   * everything else goes first.
+   * Resumes a client that watches for changes, immediately or in a later turn. One write can wake thousands of them, so they have
+   * the lowest priority.
    */
   wake(resume: () => void): void {
-    if (this.isOver) this.#followers.push(resume);
+    if (this.isOver) this.#watchers.push(resume);
     else {
       this.spend(ANSWER_MICROS);
       resume();
     }
   }
 
-  /** For long loops: call `if (budget.isOver) await budget.next();` before each round, and `spend` in it. */
+  /**
+   * Resolves in the next turn. A long loop calls `if (budget.isOver) await budget.next();` before each iteration, and `spend` in
+   * it.
+   */
   next(): Promise<void> {
     return new Promise((resolve) => {
       this.#loops.push(resolve);
@@ -80,7 +86,7 @@ export class WorkBudget {
     });
   }
 
-  /** Runs a scan of a client's text to its end, in several turns if it is long. */
+  /** Runs a generator to its end and returns its result. Each `yield` is a point at which it can be continued in a later turn. */
   async finish<T>(scan: Generator<undefined, T>): Promise<T> {
     for (;;) {
       const { done, value } = scan.next();
@@ -90,7 +96,9 @@ export class WorkBudget {
     }
   }
 
-  /** Returns a long stream that can be computed without waiting for anything, in several turns. */
+  /**
+   * Passes a stream through, and pauses whenever the budget is used up. A stream that does no I/O would otherwise never yield.
+   */
   async *divide(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const piece of stream) {
       this.spend(piece.length / BYTES_PER_MICRO);
@@ -102,7 +110,7 @@ export class WorkBudget {
   #begin(): void {
     if (this.#beganAt !== null) return;
     this.#beganAt = this.#clock.now();
-    this.#left = TURN_MICROS;
+    this.#leftMicros = TURN_MICROS;
     this.#clock.defer(() => this.#end());
   }
 
@@ -115,11 +123,11 @@ export class WorkBudget {
     // The first loop may use up the whole turn, so a different one goes first each time.
     for (const resume of [...loops.slice(1), ...loops.slice(0, 1)]) resume();
     let resumed = 0;
-    for (; resumed < this.#followers.length && (resumed < FOLLOWERS_MIN || !this.isOver); resumed++) {
+    for (; resumed < this.#watchers.length && (resumed < WATCHERS_MIN || !this.isOver); resumed++) {
       this.spend(ANSWER_MICROS);
-      this.#followers[resumed]?.();
+      this.#watchers[resumed]?.();
     }
-    this.#followers = this.#followers.slice(resumed);
+    this.#watchers = this.#watchers.slice(resumed);
   }
 }
 
@@ -129,7 +137,9 @@ interface Batch<News> {
   size: number;
 }
 
-/** Callers that wait for the same news. They share promises, because a promise costs as much as a short answer. */
+/**
+ * Callers that wait for the same notification. They share promises in batches, because a promise costs as much as a short answer.
+ */
 export class Waiters<News> {
   readonly #budget: WorkBudget;
   #batches: Batch<News>[] = [];
