@@ -1,5 +1,9 @@
-// Extends the lease of an idle group without writing to its log. Only a voter can acquire a lease, so it lasts if every voter promises
-// not to. If one doesn't answer, the master renews the lease in the log, where a majority is enough.
+// Extends the lease of an idle group without writing to its log, because a thousand idle groups would otherwise commit renewals
+// all the time.
+//
+// Instead of proposing `renew`, the master sends `extend-lease`, and each voter promises not to acquire the lease for its length.
+// Only a voter can acquire it, but any single one can, so all of them must promise. If one doesn't answer, the master renews the
+// lease in the log, where a majority is enough. Promises aren't stored, because a restarted node waits for a whole lease anyway.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { mayVote, votersOf } from '../../../core/membership.js';
 import { MASTER } from '../../../state/format/batch.js';
@@ -35,9 +39,14 @@ interface Uses {
 const IDLE_ENTRIES = 3;
 /** The log gets a renewal after this many leases, because a restart of all nodes loses the group's time since the last entry. */
 const LEASES_MAX = 30;
-/** The renewals of `main` must reveal a broken disk within a minute. More would fill a log that is never trimmed. */
+/**
+ * `main` writes a renewal this often, so that a broken disk shows within a minute. More would fill a log that is never trimmed.
+ */
 const MAIN_RENEWAL_MS = 59_000;
-/** If a deadline is more than this many of those pauses away, losing one in a restart hardly delays it. */
+/**
+ * A restart of all nodes loses the group's time since the last entry, which delays timers and expiries. So the lease is renewed
+ * in the log while one of them is due within this many intervals of `renewBy`. For a later one, the delay hardly matters.
+ */
 const NEAR_RENEWALS = 60;
 
 export class IdleLease {
@@ -60,11 +69,12 @@ export class IdleLease {
       this.#idleEntries = Math.min(this.#idleEntries, IDLE_ENTRIES - 1);
   }
 
+  /** Returns when the log needs its next renewal even if the group stays idle, by the holder's clock. */
   renewBy({ startedAtMs, leaseMs }: MasterState): Millis {
     return startedAtMs + (this.#group.isMain ? MAIN_RENEWAL_MS : LEASES_MAX * leaseMs);
   }
 
-  /** Called when the lease is due for renewal. Returns false if that must be in the log. */
+  /** Asks the voters for an extension when a renewal is due. Returns false if the lease must be renewed in the log instead. */
   ask(state: MasterState, now: Millis): boolean {
     const { admission, dueWork, loop, replicated, reports, self, tracker } = this.#group;
     const open = this.#settledOpen;
@@ -73,7 +83,8 @@ export class IdleLease {
     const isDueSoon = dueWork.needsTimeBefore(now + NEAR_RENEWALS * (this.renewBy(state) - state.startedAtMs));
     const needsEntry = isDueSoon || reports.nextProtocol > replicated.protocol;
     const isIdle = this.#idleEntries >= IDLE_ENTRIES && now < this.renewBy(state) && !needsEntry;
-    // Renewals alone would use up the last reserve in time.
+    // On nearly full disks, even a busy group extends its lease this way, because renewals would eventually use up the last
+    // reserve.
     if (!isIdle && !admission.isAtLastReserve) return false;
     const request: ExtendLease = { type: 'extend-lease', renewal: state.renewal, startedAtMs: Math.floor(now), open };
     this.#asked = { request, missing: new Set(voters.map(({ id }) => id)) };
@@ -82,6 +93,7 @@ export class IdleLease {
     return true;
   }
 
+  /** Handles the master's request. Only a node at the same instance grants it, so both have the same voters. */
   asked(from: NodeId, request: ExtendLease): void {
     const { clock, lease, loop, tracker } = this.#group;
     const { renewal, startedAtMs, open } = request;
@@ -90,6 +102,7 @@ export class IdleLease {
       this.#ifStoreIsOwn(() => loop.send(from, { type: 'lease-extended', renewal, startedAtMs }));
   }
 
+  /** Counts a voter's promise, and extends the lease when all have promised. */
   promised({ id, store }: PeerHello, { renewal, startedAtMs }: Omit<LeaseExtended, 'type'>): void {
     const { clock, lease, tracker } = this.#group;
     const { request, missing } = this.#asked ?? {};
@@ -107,7 +120,10 @@ export class IdleLease {
     return replica?.acceptor.vote === null && replicated.applied === replica.open - 1 ? replica.open : null;
   }
 
-  /** Another process that has opened the store knows nothing of the promise. Then the next flush reports it. */
+  /**
+   * Runs `work` only if this process still owns the store. A process that has taken it over would vote as this node without
+   * knowing about the promise. The error is ignored here, because the next flush reports it.
+   */
   #ifStoreIsOwn(work: () => void): void {
     this.#group.store.holds().then(work, () => {});
   }

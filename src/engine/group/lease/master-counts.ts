@@ -1,6 +1,6 @@
 import type { GroupId, Millis, NodeId } from '../../../core/ids.js';
 
-/** Minimum time between two hand-overs, because the counts only change a moment later. */
+/** Minimum time between two handovers, because the counts only change once the successor has acquired the lease. */
 const MOVE_MS = 1000;
 
 /**
