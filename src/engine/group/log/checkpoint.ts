@@ -16,7 +16,10 @@ export interface Checkpoint extends CheckpointLabel {
   readonly name: string;
   /** Wall clock, ISO 8601, for display. */
   readonly takenAt: string;
-  /** What the machines' own databases had on this node, so they keep their state. Absent: they get it from the checkpoint. */
+  /**
+   * The instances that the machines' own databases had reached on this node. If set, the databases keep their contents when this
+   * checkpoint is restored. If absent, they're restored from it.
+   */
   readonly inDatabases?: DatabaseInstances;
   /** True if the checkpoint does not have the contents of the databases, so that no other node can use it. */
   readonly isPartial?: boolean;

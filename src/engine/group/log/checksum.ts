@@ -17,7 +17,7 @@ export function formatChecksum(checksum: number): string {
   return (checksum >>> 16).toString(16).padStart(4, '0') + (checksum & 0xffff).toString(16).padStart(4, '0');
 }
 
-/** Returns whether each entry follows from the one before it. */
+/** Returns whether each entry's checksum follows from that of the entry before it. The first entry isn't checked. */
 export function isChain(entries: readonly Pick<Entry, 'instance' | 'value' | 'checksum'>[]): boolean {
   return entries.every(({ instance, value, checksum }, at) => {
     const before = entries[at - 1];

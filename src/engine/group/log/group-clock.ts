@@ -1,5 +1,14 @@
-// The group's time. Each entry carries the time of the previous entry plus the time that the proposing node has seen
-// pass since. The group's time never runs faster than true time, whichever nodes propose, so nothing expires early.
+// The group's time, by which keys and locks expire and timers fire. It's a part of the log, so these happen at the same instance
+// on all nodes, whatever their wall clocks say.
+//
+// Each entry carries the time of the previous entry, plus the time that its proposer has seen pass since. The rule is that the
+// group's time never runs faster than true time, whichever nodes propose, so nothing expires early. That's why:
+//
+// - Elapsed time is divided by FASTEST_CLOCK, in case this node's clock is fast.
+// - A node counts from when it first saw the previous value, which can't be before that value got its time. Counting from when
+//   the value was chosen would be safe, too, but a busy group is nearly always choosing one, so its time would hardly advance.
+//
+// The time also stops while there's no quorum, so that a lock doesn't expire while its holder has no way to renew it.
 import type { Millis } from '../../../core/ids.js';
 import type { Value, ValueId } from '../../../core/value.js';
 import { FASTEST_CLOCK } from '../../../state/limits.js';
@@ -12,9 +21,12 @@ export class GroupClock {
   readonly #clock: Clock;
   /** The time of the last known entry. */
   #lastMs: Millis = 0;
-  /** `#runMs` when that entry was proposed, or a later reading of it. Null before the first entry. */
-  #since: Millis | null = null;
-  /** The last value that this node or a peer proposed, and when this node first saw it. */
+  /**
+   * The reading of `#runMs` from which time is added to `#lastMs`: when that entry was proposed, or later. Null before the first
+   * entry.
+   */
+  #lastRunMs: Millis | null = null;
+  /** The last value that this node or a peer proposed, and the reading of `#runMs` when this node first saw it. */
   #seen: { readonly id: ValueId; readonly at: Millis } | null = null;
   /** How long the group was running before `#runsFrom`. */
   #ranMs: Millis = 0;
@@ -30,7 +42,7 @@ export class GroupClock {
     return Math.max(this.#lastMs, Math.ceil(this.#exactMs));
   }
 
-  /** Returns when the group reaches or reached this time, or null while its time is stopped. */
+  /** Converts a time of the group to this node's clock. Returns null while the group's time is stopped. */
   whenMs(timeMs: Millis): Millis | null {
     if (this.#runsFrom === null) return null;
     return this.#clock.now() + (timeMs - this.#exactMs) * FASTEST_CLOCK;
@@ -49,7 +61,7 @@ export class GroupClock {
 
   /** Called when this node proposes a value with `timeMs`, which is `this.timeMs`. */
   proposed({ id }: Value, timeMs: Millis): void {
-    if (this.#since !== null) this.#seen = { id, at: this.#since + timeMs - this.#lastMs };
+    if (this.#lastRunMs !== null) this.#seen = { id, at: this.#lastRunMs + timeMs - this.#lastMs };
   }
 
   /** Called when a peer proposes the value. */
@@ -78,13 +90,14 @@ export class GroupClock {
 
   #continue(timeMs: Millis, since: Millis): void {
     this.#lastMs = Math.max(this.#lastMs, timeMs);
-    this.#since = since;
+    this.#lastRunMs = since;
   }
 
   get #exactMs(): number {
-    return this.#since === null ? 0 : this.#lastMs + this.#runMs - this.#since;
+    return this.#lastRunMs === null ? 0 : this.#lastMs + this.#runMs - this.#lastRunMs;
   }
 
+  /** This node's clock, slowed down by FASTEST_CLOCK, and stopped while there is no quorum. */
   get #runMs(): Millis {
     return this.#ranMs + (this.#runsFrom === null ? 0 : (this.#clock.now() - this.#runsFrom) / FASTEST_CLOCK);
   }
