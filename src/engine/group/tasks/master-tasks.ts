@@ -1,5 +1,22 @@
-// Background tasks of the master. While there is something to do, the master checks the group at intervals, and repeats
-// its proposals until they have taken effect.
+// The master's background tasks. Each is a reconciliation loop, as in a Kubernetes controller: it compares the group's state with
+// what it should be, takes one step, and checks again a moment later. No task stores its progress, so a new master continues from
+// the replicated state, and a lost proposal is simply computed again.
+//
+//   reconcileMembers   promotes learners, replaces voters that are gone, and makes other groups follow the members of `main`
+//   placeMaster        hands the lease to the preferred node, to one with more disk space, or to one with fewer leases
+//   reportToMain       tells `main` when a placed group has finished a move or has begun to use a machine
+//
+// `main` has more tasks, such as placing groups on servers (fleet/place-groups.ts). MasterTasks runs a task every `everyMs`, but
+// only while it has work, so an idle group needs no timer for them.
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. Safety never depends on being master, because a lease can end while a proposal is in flight. A change of the members names
+//    the version that it was computed from, and the log refuses it if that's outdated.
+// 2. A change that is still waiting at the next check is dropped (`isWanted`). It was based on which nodes were up and had caught
+//    up, and that may no longer be true.
+// 3. A task discards its observations after a gap in its checks (`isFirst`). Otherwise a learner could be promoted because it has
+//    reached an instance that was the last one an hour ago.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { isLearned, isLeaving, type Member, type Membership, memberOf, votersOf } from '../../../core/membership.js';
 import { type MembershipChange, requestedRole } from '../../../core/membership-change.js';
@@ -17,35 +34,38 @@ import type { PeerTracker } from '../peers/peer-tracker.js';
 export interface MasterTask {
   readonly everyMs: Millis;
   readonly hasWork: () => boolean;
-  /** `isFirst`: this node has just become master, or was idle, so its earlier observations are outdated. */
+  /**
+   * Checks the group and takes the next step. `isFirst`: this node has just become master, or the task had no work for a while,
+   * so its earlier observations are outdated.
+   */
   readonly look: (now: Millis, isFirst: boolean) => void;
 }
 
 export class MasterTasks {
   readonly #master: Master;
   readonly #deadlines: Deadlines;
-  /** When each task may look again. */
-  readonly #lookAt: Map<MasterTask, Millis>;
+  /** The earliest time at which each task can run again. */
+  readonly #nextRunAt: Map<MasterTask, Millis>;
 
   constructor(master: Master, deadlines: Deadlines, tasks: readonly MasterTask[]) {
     this.#master = master;
     this.#deadlines = deadlines;
-    this.#lookAt = new Map(tasks.map((task) => [task, 0]));
+    this.#nextRunAt = new Map(tasks.map((task) => [task, 0]));
   }
 
   /** Runs the tasks that have work and are due. */
   run(now: Millis): void {
-    for (const [task, at] of this.#lookAt) {
+    for (const [task, at] of this.#nextRunAt) {
       if (!this.#master.isSelf || !task.hasWork()) continue;
       const next = now < at ? at : now + task.everyMs;
-      this.#lookAt.set(task, next);
+      this.#nextRunAt.set(task, next);
       this.#deadlines.setBy('tasks', next);
       if (now >= at) task.look(now, now >= at + task.everyMs);
     }
   }
 }
 
-/** Leases between two attempts, at least and at most. */
+/** The minimum and maximum pause between two handovers, in lease lengths. */
 const BACKOFF_MIN = 2;
 const BACKOFF_MAX = 64;
 
@@ -70,7 +90,10 @@ export function placeMaster(
   let triedAt: Millis = Number.NEGATIVE_INFINITY;
   /** In leases. */
   let backoff = BACKOFF_MIN;
-  /** The master renews its lease at least once in the length of one, and each renewal needs votes. */
+  /**
+   * Whether a node can take over. A healthy voter has voted within the last lease, because the master renews or extends it that
+   * often.
+   */
   const isFit = (id: NodeId): boolean =>
     tracker.hasVotedSince(id, clock.now() - master.view().leaseMs) &&
     tracker.liveVoters().some((voter) => voter.id === id) &&
@@ -131,26 +154,28 @@ export function reconcileMembers(
 ): MasterTask {
   const { tracker, logCache, self, clock, settings, placement } = group;
   const { goneMs = GONE_MS } = settings;
-  /** Last chosen instance at the previous look. A learner that holds it by the next look has caught up. */
-  let mark: InstanceId = NOT_YET;
-  let looks = 0;
+  /** The last chosen instance at the previous check. A learner that has it by the next check has caught up. */
+  let catchUpTarget: InstanceId = NOT_YET;
+  let checkCount = 0;
   /** The membership in which this node tried to hand the lease over before it loses its vote. It tries once. */
   let resignedIn: InstanceId | null = null;
-  /** The last comparison with `main`. */
+  /** Caches the result of `changesTowards` for the two memberships that it was computed from. */
   let compared: readonly [own: Membership, wanted: Membership, changes: readonly MembershipChange[]] | null = null;
 
+  /** Returns what the master currently knows about a node, as the input for core/next-change.ts. */
   const see: See = (id) => {
-    const keepsVoting = mark === NOT_YET || tracker.keepsVoting(id, mark);
+    const keepsVoting = catchUpTarget === NOT_YET || tracker.keepsVoting(id, catchUpTarget);
     const awayMs = tracker.awayMs(id, clock.now(), keepsVoting);
     const lastChosen = id === self ? logCache.lastChosen : (tracker.lastChosenAt(id) ?? -1);
     const mayVote = tracker.isLive(id) && !tracker.hasLostVotes(id) && (keepsVoting || awayMs < goneMs);
     return {
       store: mayVote ? tracker.storeOf(id) : null,
-      hasCaughtUp: lastChosen >= mark && lastChosen >= tracker.current.version,
+      hasCaughtUp: lastChosen >= catchUpTarget && lastChosen >= tracker.current.version,
       isStopping: tracker.isStopping(id),
       isDrained: tracker.isDrained(id),
       isGone: awayMs >= goneMs,
-      // `main` must keep a server that it may have to name in the answer to a removal.
+      // `main` must keep a server that votes in a group whose majority may be running out of reach, because the answer to the
+      // removal of that group has to name it.
       isForgotten:
         awayMs >= FORGOTTEN_AFTER * goneMs && !group.replicated.groups.mayRunApart(id, (each) => tracker.isLive(each)),
     };
@@ -167,7 +192,10 @@ export function reconcileMembers(
     const used = [...group.replicated.metadata.versions];
     return used.some(([name, version]) => (group.reports.versionOn(change.id, name) ?? version) < version);
   };
-  /** Only `main` readmits the voters of the groups that follow it. Voters that are down are replaced first. */
+  /**
+   * Returns the possible changes of a placed group. Unlike a group that follows `main`, it readmits its own voters. The members
+   * are sorted so that voters that are down are replaced first.
+   */
   const changesOfPlacement = (wanted: Membership): readonly MembershipChange[] => {
     const { current } = tracker;
     const members = current.members.toSorted((a, b) => Number(tracker.isLive(a.id)) - Number(tracker.isLive(b.id)));
@@ -175,10 +203,16 @@ export function reconcileMembers(
     const changes = [...unfinished(current, see), ...readmissions(current, see), ...moves];
     return changes.filter((change) => !lacksMachine(change));
   };
-  /** `main` only removes a member by force, or when no group needs it. */
+  /**
+   * Whether a member is gone for good, so that the group needn't wait for its values. `main` only removes a member by force, or
+   * when no group needs it.
+   */
   const hasLeftCluster = (id: NodeId): boolean =>
     placement?.isInCluster(id) === false && (placement.isPlaced() ? see(id).isForgotten : !tracker.isLive(id));
-  /** A member gives up its vote at once, but stays until the others have copied its values. */
+  /**
+   * Whether a change can be made now. A member loses its vote immediately, but is only removed when the others have copied its
+   * values.
+   */
   const isPossible = (change: MembershipChange): boolean => {
     if (change.op !== 'remove' || hasLeftCluster(change.id)) return true;
     // The member itself may have asked for its removal, and still wait for the voters to learn that.
@@ -207,16 +241,17 @@ export function reconcileMembers(
     );
   };
   const look = (_now: Millis, isFirst: boolean) => {
-    // A request takes the vote before the lease moves, so that one that is refused or cancelled leaves the master alone.
+    // A master without a vote hands the lease over. Requests take the vote first and leave this step to the task, so that a
+    // request that is refused or cancelled doesn't change the master.
     if (!hasVote()) return master.resign(master.successorOf(self));
-    // A learner that holds an old mark may lack everything since.
-    if (isFirst) mark = NOT_YET;
-    const own = ++looks;
+    // After a gap in the checks, the target is old, and a learner that has reached it may still lack everything since.
+    if (isFirst) catchUpTarget = NOT_YET;
+    const own = ++checkCount;
     const { version } = tracker.current;
     const change = next();
-    mark = logCache.lastChosen;
-    // A change that could not be proposed before the next look is computed anew then.
-    const isWanted = () => own === looks && master.isSelf && tracker.current.version === version;
+    catchUpTarget = logCache.lastChosen;
+    // A change that is still waiting at the next check is dropped, because that check computes its own.
+    const isWanted = () => own === checkCount && master.isSelf && tracker.current.version === version;
     if (change === null) {
       // The new voters have to decide an instance, which shows that they know the last change.
       if (!isKnown()) group.propose(SETTINGS, NO_CHANGE, isWanted);
@@ -253,8 +288,8 @@ function successorOf(id: NodeId, tracker: PeerTracker): NodeId | null {
 }
 
 /**
- * Returns the difference to the members of `main`. A vote is taken only while there are more voters than in `main`, so
- * that the group never shrinks in between.
+ * Returns the changes that bring `current` closer to `main`, which is the wanted membership. A vote is only taken away while the
+ * group has more voters than wanted, so that their number never dips in between.
  */
 function changesTowards(main: Membership, current: Membership): readonly MembershipChange[] {
   const { gid, version, members } = current;
