@@ -1,5 +1,20 @@
-// Tells a slow link from a lost message. A link keeps the order of messages, so when a ping is answered, everything that was on its way
-// before has arrived or was dropped. Nodes wait for that before they ask for a large message again, or send it again.
+// Tells a slow link from a lost message, which a timeout can't do. If a megabyte needs ten seconds and is sent again every two,
+// the copies queue up on the link, and it never recovers.
+//
+// A link keeps the order of messages in each direction, so a ping works as a marker behind a large message:
+//
+//     this node ── large message ── ping ──> peer        the pong arrives after the message has been delivered or dropped,
+//     this node <── large reply ─── pong ─── peer        and after any reply that the peer sent before it
+//
+// Nodes wait for the pong before they send a large message again, or ask for it again. repeat-filter.ts does that for Paxos
+// messages, and the transfers of entries and checkpoints do it for their own.
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. The peer's event loop answers every ping, even if it lacks the group or its store is down. Otherwise a peer that drops
+//    messages would look like a slow link, and retries would be delayed.
+// 2. Every wait ends: with the pong, with the link, or after TRANSFER_SILENCE_MS_MAX. Otherwise a lost pong could block retries
+//    forever.
 import type { NodeId } from '../../../core/ids.js';
 import { TRANSFER_SILENCE_MS_MAX } from '../../limits.js';
 import type { Pong } from '../../messages.js';
@@ -9,7 +24,7 @@ import type { GroupComponents } from '../group-components.js';
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'firstNumber' | 'loop' | 'tracker'>;
 
-/** Pings can be dropped, too. */
+/** A ping is repeated after this time, because it can be dropped like any other message. */
 const REPEAT_MS = 1000;
 
 interface Wait {
