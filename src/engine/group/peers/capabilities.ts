@@ -7,7 +7,7 @@ import type { PeerTracker } from './peer-tracker.js';
 export class MemberCapabilities {
   readonly #tracker: PeerTracker;
   readonly #known = new Map<NodeId, PeerCapabilities>();
-  /** What all members of the membership with this version support. */
+  /** Caches `valueBytesMax` for the membership with this version. */
   #common = { version: Number.NaN, valueBytesMax: 0 };
 
   constructor(tracker: PeerTracker, own: PeerCapabilities) {

@@ -1,11 +1,12 @@
-// Tells nodes whose store is away what became of their commands, because their own log does not.
+// A node usually learns the outcomes of its forwarded commands by applying the log. It can't do that while its store is away, so
+// it sets `wantsOutcomes` in its forwards, and this class sends it the outcomes from the receiver's log.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import type { Command, ProposalId } from '../../../state/format/command.js';
 import type { CommandPosition } from '../../../state/outbox.js';
 import { type CommandOutcome, REFUSAL_CODES, type Replayed } from '../../../state/outcome.js';
 import { type Outcomes, readJson } from '../../messages.js';
 
-/** Most text of results in a report. */
+/** Limit for the results in one report, in characters. Those that don't fit are reported as not kept. */
 const RESULTS_MAX = 1024 * 1024;
 const NOT_KEPT: CommandOutcome = { applied: true, result: null, isResultKept: false };
 /** Placeholder for a command that the receiver has not sent. */
@@ -19,7 +20,7 @@ type Results = readonly (CommandPosition & { readonly outcome: CommandOutcome })
 type Hold = (results: Results, until: Millis, release: (results: Results) => void) => void;
 
 export class OutcomeReports {
-  /** Who waits for the outcomes of the commands with this origin, and until when. */
+  /** For each origin, the node that waits for the outcomes of its commands, and until when. */
   readonly #waiting = new Map<string, { readonly node: NodeId; readonly until: Millis }>();
 
   readonly #hold: Hold;
@@ -65,7 +66,7 @@ function reportTo(origin: string, commands: readonly Command[], outcomes: readon
   let left = RESULTS_MAX;
   const reported = commands.map(({ id }, index) => {
     const outcome = outcomes[index] as CommandOutcome;
-    // The first copy of a command had another outcome.
+    // A `duplicate` isn't reported, because the command's real outcome is that of its first copy.
     const isCopy = !outcome.applied && outcome.code === 'duplicate';
     if (id.origin !== origin || isCopy) return OTHER;
     const text = JSON.stringify([id.sequence, outcome]);
@@ -76,7 +77,7 @@ function reportTo(origin: string, commands: readonly Command[], outcomes: readon
   return `[${reported.join(',')}]`;
 }
 
-/** Returns what a report says. The commands of others, and those that cannot be read, have another origin. */
+/** Decodes a report. Placeholders and unreadable items get an empty origin, so that they match no proposal. */
 export function readReport({ origin, json }: Outcomes): {
   readonly commands: readonly Pick<Command, 'id'>[];
   readonly outcomes: readonly CommandOutcome[];

@@ -1,4 +1,30 @@
-// Knows the members of a group, which of them this node can reach, how far their logs are, and whose votes count.
+// What this node knows about the members of a group: who they are, which of them it can reach, how far their logs are, and whose
+// votes count. It's roughly etcd/raft's ProgressTracker, but every node has one, and Paxos doesn't use it: the replica counts
+// votes by its own membership. This class serves decisions such as whether to propose, whom to promote, and what to tell an
+// operator.
+//
+// A node knows up to three memberships, which differ during a replay, during a halt, and after damage to the log:
+//
+//   current   the one that is applied to the state
+//   replica   the one that decides the open instance
+//   stored    the one that was in the store's variable when the group was loaded
+//
+// The other files in this folder:
+//
+//   capabilities.ts         the limits that each member reports when it connects
+//   machine-reports.ts      which versions of the users' machines and of the protocol each member has
+//   outcome-reports.ts      tells a peer whose store is away what became of its commands
+//   announced-recovery.ts   a recovery that this node has heard of, but whose instance it hasn't reached
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. A connected voter only counts towards a quorum if it has the store that the membership lists, and hasn't reported lost
+//    votes. A node keeps its id and its links when its disk is wiped or damaged, but doesn't vote, so counting it could allow a
+//    change of the members that leaves no quorum. Nodes report lost votes on every new link, because the master's tasks and the
+//    list of members need to know that without asking.
+// 2. A peer's position in the log is forgotten when it connects with another store. Otherwise an empty node would seem to have
+//    caught up.
+// 3. Records of nodes that are neither members nor connected are dropped. Otherwise they would pile up where servers come and go.
 import { crc32 } from 'node:zlib';
 import type { GroupId, InstanceId, Millis, NodeId, StoreId } from '../../../core/ids.js';
 import {
@@ -24,8 +50,8 @@ interface KnownNode {
   /** Whether it has reported that this store may have lost a vote. */
   hasLostVotes?: boolean;
   votedAt?: Millis;
-  /** The first instance on which it owes this node a vote. */
-  owed?: InstanceId | undefined;
+  /** The first instance for which this node still expects a vote from it. */
+  awaitedVote?: InstanceId | undefined;
   /** The highest instance that it is known to hold. */
   lastChosen?: InstanceId | undefined;
   /** How much of the kept log it still has to copy. */
@@ -77,7 +103,10 @@ export class PeerTracker {
     return this.#current;
   }
 
-  /** Advice to operators must use this, because `current` is outdated during a replay or a halt, and after damage to the log. */
+  /**
+   * The newest membership in the log or the store. Advice to operators must use this, because `current` is outdated during a
+   * replay or a halt, and after damage to the log.
+   */
   get newest(): Membership {
     const ofLog = this.replica?.membership ?? this.#current;
     return this.stored !== null && this.stored.version > ofLog.version ? this.stored : ofLog;
@@ -108,8 +137,8 @@ export class PeerTracker {
   }
 
   /**
-   * Position among the voters; all other nodes come after the last voter. Groups begin with different voters, so that these share the
-   * work.
+   * This node's turn among the candidates for the lease, from 0. Non-voters come last. The order is rotated by the group's id, so
+   * that different groups get different masters.
    */
   get rank(): number {
     const voters = votersOf(this.#current);
@@ -136,7 +165,7 @@ export class PeerTracker {
     if (node.store !== store) Object.assign(node, { lastChosen: undefined, hasLostVotes: false });
     node.store = store;
     if (!this.#hasOtherStore(id)) node.awaySince = undefined;
-    node.owed = undefined;
+    node.awaitedVote = undefined;
     node.stopping = undefined;
     node.missingBytes = 0;
   }
@@ -147,19 +176,20 @@ export class PeerTracker {
   }
 
   /**
-   * Returns whether a connected voter has voted on everything that this node, the master, has proposed up to `chosen`. One
-   * whose disk is full or broken does not. Nothing is expected from before the first call, or from another store.
+   * Returns whether a connected voter keeps up with voting, which one with a full or broken disk doesn't. It must have voted at
+   * `chosen` or later. Only the master can ask this, because votes go to the proposer. Instances before the first call don't
+   * count, and it's always true for this node, non-voters and nodes with an unlisted store.
    */
   keepsVoting(id: NodeId, chosen: InstanceId): boolean {
     if (id === this.self || this.#hasOtherStore(id) || memberOf(this.#current, id)?.role !== 'voter') return true;
     const node = this.#node(id);
-    node.owed ??= chosen + 1;
-    return node.owed > chosen;
+    node.awaitedVote ??= chosen + 1;
+    return node.awaitedVote > chosen;
   }
 
   /**
-   * Returns how long a member, or its listed store, has been away, or has not voted, as far as this process knows. 0: it is
-   * connected and votes.
+   * Returns for how many milliseconds a member has been useless as a voter, as far as this process knows: disconnected, running
+   * on an unlisted store, or not voting (`keepsVoting` is false). Returns 0 if it's none of these.
    */
   awayMs(id: NodeId, now: Millis, keepsVoting: boolean): Millis {
     if (this.isLive(id) && !this.#hasOtherStore(id) && keepsVoting) return 0;
@@ -168,7 +198,7 @@ export class PeerTracker {
     return now - node.awaySince;
   }
 
-  /** A node was told to stop. It may come back after that. `isDrained`: its callers have their answers. */
+  /** Records that a node was told to stop, until it connects again. `isDrained`: its callers have their answers. */
   stopping(id: NodeId, isDrained: boolean): void {
     this.#node(id).stopping = isDrained ? 'drained' : 'now';
   }
@@ -206,12 +236,12 @@ export class PeerTracker {
     return memberOf(this.#current, id) !== undefined || this.isLive(id);
   }
 
-  /** Reads from a protocol message how far its sender is. */
+  /** Updates the sender's position in the log from a Paxos message, and records its vote. */
   heard(from: NodeId, message: Message, now: Millis): void {
     if (message.type === 'accepted') {
       const node = this.#node(from);
       node.votedAt = now;
-      node.owed = message.instance + 1;
+      node.awaitedVote = message.instance + 1;
       if (!this.#hasOtherStore(from)) node.awaySince = undefined;
     }
     const open = 'open' in message ? message.open : message.type === 'chosen' ? message.instance + 1 : message.instance;
@@ -224,7 +254,7 @@ export class PeerTracker {
     this.progress(from, lastChosen);
   }
 
-  /** A halted node, and one that may have lost a vote, do not vote. */
+  /** Returns whether the node has sent this one a vote or a lease extension since `time`, which shows more than a link does. */
   hasVotedSince(id: NodeId, time: Millis): boolean {
     return (this.#nodes.get(id)?.votedAt ?? Number.NEGATIVE_INFINITY) >= time;
   }
@@ -244,6 +274,7 @@ export class PeerTracker {
     return id === this.self ? this.lostVote !== null : this.#nodes.get(id)?.hasLostVotes === true;
   }
 
+  /** Records how many bytes of the kept log a peer still has to copy. */
   lacks(id: NodeId, missingBytes: number): void {
     this.#node(id).missingBytes = missingBytes;
   }
@@ -336,7 +367,7 @@ export class PeerTracker {
     return votersOf(membership).every(({ id }) => id === this.self);
   }
 
-  /** `lastChosen`: that of this node. */
+  /** Returns the members as the API shows them. `lastChosen` is this node's last chosen instance. */
   view(lastChosen: InstanceId): MembersView {
     const { gid, version, members, voters = VOTERS_MIN } = this.#current;
     return {
