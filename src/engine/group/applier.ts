@@ -1,5 +1,8 @@
-// Applies chosen entries to the machines, in order, each command once. A machine can halt the group on this node: the
-// log keeps growing, and the same command is retried with back-off. No entry is skipped.
+// Applies chosen entries to the state machines, in order. Usually an entry is applied in the turn in which it's chosen. If the
+// turn's budget is used up or applying is paused, the entry stays in the log, and a loop catches up from there.
+//
+// A machine can halt the group on this node. The log then keeps growing, and the same command is retried with backoff, because
+// skipping it would make this node's state differ from the others'.
 import { messageOf } from '../../base/message-of.js';
 import { CHECKSUM_START } from '../../core/checksum.js';
 import type { Entry } from '../../core/effects.js';
@@ -114,7 +117,7 @@ export class Applier {
     this.#retry?.cancel();
   }
 
-  get #isOver(): boolean {
+  get #mustStop(): boolean {
     return this.#closed || this.isStopped;
   }
 
@@ -131,7 +134,7 @@ export class Applier {
     this.#retry?.cancel();
     try {
       // Entries that were chosen while the applier was busy are only in the log.
-      while (!this.#isOver && this.applied < this.#group.logCache.lastChosen) await this.#applyFromLog();
+      while (!this.#mustStop && this.applied < this.#group.logCache.lastChosen) await this.#applyFromLog();
     } catch (error) {
       this.#busy = false;
       this.#halt(error);
@@ -151,7 +154,7 @@ export class Applier {
     if (entries.length === 0) throw new Error('the log no longer has it');
     for (const entry of entries) {
       if (budget.isOver) await budget.next();
-      if (this.#isOver) return;
+      if (this.#mustStop) return;
       if (this.applied < entry.instance) this.#apply(entry);
     }
   }

@@ -22,7 +22,7 @@ type Uses = Pick<
 >;
 
 const POLL_MS = 20;
-/** A request to the holder is repeated after this time, because a lost link may have swallowed it. */
+/** A request to the holder is repeated after this time, because it may have been lost with a broken link. */
 const REPEAT_MS = 300;
 
 export class Master {
@@ -59,7 +59,7 @@ export class Master {
     return this.#lastChosenAt(id) >= this.#group.logCache.lastChosen - LAG_MAX;
   }
 
-  /** Gives the lease back, if this node holds it. `successor` gets it next; null: any voter. */
+  /** Releases the lease if this node holds it. `successor` gets it next, or any voter if that is null. */
   resign(successor: NodeId | null): void {
     const { version } = this.view();
     if (version !== null) this.#group.lease.release(version, successor, this.#group.clock.now());
@@ -77,15 +77,17 @@ export class Master {
 
   async #handOver(successor: NodeId | null, context: RequestContext): Promise<MasterView> {
     // With a key, even a request that has nothing to do is recorded, or a late copy of it could move the lease of a later master.
-    if (context.idempotency === undefined && this.#isWith(successor)) return this.view();
+    if (context.idempotency === undefined && this.#isHolder(successor)) return this.view();
     const { result, replayed } = await this.#proposals.once(context, async () => {
-      if (successor !== null && !this.#isWith(successor)) this.#checkSuccessor(successor);
+      if (successor !== null && !this.#isHolder(successor)) this.#checkSuccessor(successor);
       return this.#proposals.submitSystem(MASTER, jsonDraft({ op: 'hand-over', successor }), context);
     });
     const { version } = result as { readonly version: InstanceId | null };
     const isDone = (view: MasterView): boolean => {
       if (successor === null) return version === null || view.version !== version;
-      // Another node can win the free lease. The first attempt then asks that one too, but a repeat can't tell it from a later master.
+      // A third node can acquire the released lease before the successor does. The original request then asks that node to
+      // resign, too. A repeat must not, because it can't tell that node from a legitimate later master, so it accepts any new
+      // tenure.
       return replayed ? view.node !== null && view.version !== version : view.node === successor;
     };
     return this.#resignUntil(isDone, successor, context.deadline).catch(
@@ -93,8 +95,8 @@ export class Master {
     );
   }
 
-  /** Returns whether this voter holds the lease, or for null whether no node does. */
-  #isWith(node: NodeId | null): boolean {
+  /** Returns whether this node id holds the lease and is a voter. For null, returns whether the lease is free. */
+  #isHolder(node: NodeId | null): boolean {
     // A holder that has lost its vote keeps the lease until it runs out, but cannot get it again.
     return (
       this.view().node === node && (node === null || memberOf(this.#group.tracker.current, node)?.role === 'voter')
@@ -122,7 +124,7 @@ export class Master {
     const holder = this.view().node;
     const isHandingOver = lease.state?.node === null && lease.state.successor !== null;
     if (holder === null ? !isHandingOver : !tracker.isLive(holder)) return;
-    const isDone = () => this.view().node !== null && this.#isWith(this.view().node);
+    const isDone = () => this.view().node !== null && this.#isHolder(this.view().node);
     await poll(clock, isDone, Math.min(until, clock.now() + HANDOVER_MS_MAX));
   }
 
@@ -154,10 +156,11 @@ export class Master {
   act(now: Millis): void {
     const { replica } = this.#group.loop;
     const { lease, tracker } = this.#group;
-    // Instance 0 makes its proposer master.
+    // There is no lease to compete for before instance 0, which makes its proposer the first master.
     const isFounded = replica !== null && replica.membership.gid !== null;
     const isEligible = isFounded && replica.mayVote && replica.isCaughtUp && this.#health.halted === null;
-    // See LeaseKeeper.membersChanged.
+    // Don't acquire the lease before the newest membership is applied. It may have made this node a voter, which then has to wait
+    // for an extension that it wasn't asked about (LeaseKeeper.membersChanged).
     const knowsMembers = this.isSelf || (replica?.membership.version ?? -1) <= tracker.current.version;
     lease.act(now, isEligible && knowsMembers, tracker.rank);
   }
@@ -178,8 +181,8 @@ export class Master {
   }
 
   /**
-   * Asks the holder to resign until `isDone`. If that takes too long, throws proposal-timeout, with the reason if this
-   * node cannot find out.
+   * Keeps asking the holder to resign until `isDone`. Throws proposal-timeout at `until`, or this node's refusal if it stops
+   * serving the group.
    */
   async #resignUntil(
     isDone: (view: MasterView) => boolean,

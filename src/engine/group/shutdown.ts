@@ -42,7 +42,10 @@ export class Shutdown {
     this.announce();
   }
 
-  /** Must be called while this node waits, because a peer drops messages when its store has failed or its process was paused. */
+  /**
+   * Tells the members again that this node is stopping, at most once per second. Must be called repeatedly while this node waits,
+   * because a peer drops messages when its store has failed or its process was paused.
+   */
   announce(): void {
     const { clock, self, tracker } = this.#group;
     if (clock.now() < this.#announceAt) return;
@@ -101,7 +104,10 @@ export class Shutdown {
     awaitedEvents.abandon();
   }
 
-  /** A failure of the store is reported elsewhere, and one that hangs must not keep the node from stopping. */
+  /**
+   * Stores the checksums of the state, so that the next start can compare its replay with them (guards/corruption-check.ts).
+   * Ignores errors and gives up at `until`, because a failed or hung store must not keep the node from stopping.
+   */
   async #saveDigests(until: Millis): Promise<void> {
     const { clock, corruptionCheck, loop } = this.#group;
     const { stopped } = corruptionCheck;

@@ -101,7 +101,9 @@ export class SystemChanges {
     tracker.changed(membership);
     this.#group.copyTracker.membersChanged(former);
     if (placement !== null) lease.membersChanged(clock.now());
-    // A server that leaves waits for the next master's first entry. If its lease still lasts, master-tasks.ts hands that over.
+    // If this node has lost its vote after its lease ran out by its own clock, the others still honor that lease. Release it,
+    // because a leaving server waits for the next master's first entry. A lease that still lasts is handed over by
+    // tasks/master-tasks.ts.
     if (members.some(({ id, role }) => id === this.#group.self && role !== 'voter'))
       lease.releaseIfExpired(clock.now());
     this.quorumChanged();
