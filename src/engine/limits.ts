@@ -6,7 +6,7 @@ export const TIMEOUT_MS_MAX = 60_000;
 /** Limits for the proposals waiting in a group, and for their size in all groups. Others get 503 overloaded. */
 export const PENDING_MAX = 20_000;
 export const WAITING_BYTES_MAX = 128 * MEGABYTE;
-/** Limits the same to this share of a small process's memory. */
+/** In a process with little memory, the waiting proposals are limited to this share of it instead. */
 export const WAITING_SHARE = 1 / 8;
 /** Limit for the reads waiting in a group. Others get 503 overloaded. */
 export const READS_MAX = 20_000;
@@ -18,9 +18,9 @@ export const VALUE_BYTES_MAX = MEGABYTE;
 export const VALUE_COMMANDS_MAX = 2000;
 
 /**
- * A forward that is not in this node's log after this time, plus the time that its bytes need, is sent another way. The
- * time grows within these bounds if recent forwards were slow. Too short is harmful: competing proposers slow each
- * other down, and can cost the master its lease renewals.
+ * Bounds for the timeout of a forward, which grows if recent forwards were slow. Large forwards get extra time. After the
+ * timeout, the commands go to another node or are proposed here. A short timeout is harmful, because competing proposers slow
+ * each other down, and can keep the master from renewing its lease.
  */
 export const FORWARD_MS_MIN = 180;
 export const FORWARD_MS_MAX = 400;
@@ -33,11 +33,16 @@ export const FORWARD_AVOID_MS = 1000;
 export const FOUNDERS_MS_MAX = 2000;
 /** A standby takes the place of a voter that has been away for this long. */
 export const GONE_MS = 30_000;
-/** A standby that is away for this many times longer is removed, and any server loses its groups. */
+/**
+ * After this many times GONE_MS, an absent standby is removed, and the placed groups of any absent server are moved elsewhere.
+ */
 export const FORGOTTEN_AFTER = 20;
-/** A new server keeps its copies of other servers' groups until no server has come or gone for this many times longer still. */
+/**
+ * A server keeps its standby copies of placed groups until no server has come or gone for this many times FORGOTTEN_AFTER *
+ * GONE_MS.
+ */
 export const STANDS_BY_FOR = 6;
-/** Groups that are copied to other servers at the same time. */
+/** Limit for the number of groups that are being moved to other servers at the same time. */
 export const MOVES_MAX = 8;
 /** A node that wants to join asks again after this time. Doubles up to the maximum. */
 export const JOIN_MS = 250;
@@ -73,7 +78,7 @@ export const RESERVED_SHARE = 1 / 16;
 export const RESERVED_BYTES_MAX = 256 * MEGABYTE;
 /** A value up to this size is stored even if the disk seems full or is behind, because deletes free space. */
 export const SMALL_BYTES = 4096;
-/** With less free space, the log gives back what is missing. */
+/** A store with less free space than this is nearly full, and its logs are trimmed early to make up the difference. */
 export const SHORT_SHARE = 1 / 10;
 export const SHORT_BYTES_MAX = 1024 * MEGABYTE;
 /** Number of recent log entries kept in memory. */
@@ -98,11 +103,15 @@ export const REPLAY_BYTES_MAX = 64 * MEGABYTE;
  */
 export const TRANSFER_SILENCE_MS_MAX = 30_000;
 export const TRANSFER_MS_MAX = 3_600_000;
-/** Sending a smaller message twice costs little more than preventing that. */
+/**
+ * From this size on, a message is only repeated after a ping (group/slow-links/pings.ts). For smaller ones, that isn't worth it.
+ */
 export const LARGE_BYTES = 8 * 1024;
 /** If a peer sends no block of its checkpoint for this long, another peer is asked. */
 export const BLOCK_MS_MAX = 10_000;
-/** How long all nodes have a new version of a machine before the log switches to it, so that a deploy can be taken back. */
+/**
+ * How long all nodes must have had a new version of a machine before the log switches to it, so that a deploy can be rolled back.
+ */
 export const VERSION_PAUSE_MS = 600_000;
 /** How long a member that's away keeps the others from using a version of a machine that it lacks. */
 export const REPORT_COUNTS_MS = 3_600_000;

@@ -8,8 +8,8 @@ export function sleep(clock: Clock, ms: Millis): Promise<void> {
 }
 
 /**
- * Returns whether `holds` became true before the clock reached `end`. Throws if `holds` throws. For conditions that only the log
- * changes, use ChangeSignal, which is woken.
+ * Checks `holds` every 10 ms, and returns whether it became true before the clock reached `end`. Throws if `holds` throws. If
+ * only the log can change the condition, use ChangeSignal, which doesn't poll.
  */
 export async function poll(clock: Clock, holds: () => boolean, end = Number.POSITIVE_INFINITY): Promise<boolean> {
   for (;;) {
