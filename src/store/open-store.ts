@@ -10,7 +10,7 @@ export interface StoreOptions {
   readonly node: NodeId;
   /** Accept a store that may lose acknowledged writes; it says so in `durable` and `warnings`. */
   readonly allowUnsafe?: boolean;
-  /** The store of another cluster is refused. Undefined for the tools of an operator, who knows whose store it is. */
+  /** If set, the store of another cluster is refused. Undefined for an operator's commands, which skip that check. */
   readonly cluster?: ClusterIdentity;
   /** A server that takes longer for a write counts as failed. */
   readonly timeoutMs?: number;

@@ -55,7 +55,7 @@ export class BlockFiles {
   }
 }
 
-/** A group's name never becomes a path. */
+/** The name is hex-encoded, so that none of its characters can have a meaning in a path. */
 function directoryOf(group: GroupId): string {
   return `checkpoints/${Buffer.from(group).toString('hex')}`;
 }

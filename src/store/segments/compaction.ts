@@ -1,5 +1,36 @@
-// Frees disk space while commits continue. A segment is deleted once the log needs none of its records. If a few records keep
-// many segments, such as those of an idle group, they are copied to the current segment.
+// Frees disk space while commits continue. A trim only moves a group's first instance. The space comes back here, when a whole
+// segment file is deleted or reused.
+//
+// A record is "needed" if its group hasn't trimmed it, and no later segment has a record for the same instance. All groups share
+// the segments, so a few records of an idle group can keep a file whose other records are long gone. Compaction then "rewrites"
+// the segment: it appends the needed records to the log again, which makes the old copies unneeded, and removes the file.
+//
+//             segment 4       segment 5       segment 6       segment 7 (current)
+//   before   [. . . . . .]   [. i . . . .]   [. . b b b b]   [b b b        ]       .  trimmed or replaced
+//   after       deleted        rewritten     [. . b b b b]   [b b b i      ]       b  needed by a busy group
+//                                                                                  i  needed by an idle group
+//
+// A pass runs after each trim, at each opening, and when space runs low. It repeats the first of these steps that applies:
+//
+// - Remove a segment that has no needed record. This costs no copying.
+// - If space is low, rewrite a segment of which less than half is needed. Every restart abandons the rest of a preallocated
+//   segment, so without this step, a crash loop would fill the disk with nearly empty files.
+// - If the closed segments take more than twice the space of their needed records, rewrite the oldest one. While space is low, a
+//   factor of 1.2 is enough ("repacking").
+//
+// `rewriteAll` has another purpose. It implements `paxmesh compact`, which must get deleted data out of the files, so it rewrites
+// every segment, however little that frees, and doesn't reuse the old files.
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. A segment is only removed when none of its records is needed, so copies are on disk before their originals go. A record that
+//    can't be read keeps its segment, because the read error may be temporary, and this may be the only copy.
+// 2. A record is only copied if it's still needed at the moment of the write. A commit may have replaced a vote since it was
+//    read, and a copy of the old vote would then become the newest record of that instance.
+// 3. The newest SEGMENTS_KEPT segments stay, because recovery reads the small state from them.
+// 4. While a segment has no index, no later segment is removed. Recovery checks the end of such a segment against the first frame
+//    of the next one, and would mark records as lost if that were gone.
+// 5. A segment's file is removed before its index, because a crash between the two must not leave a segment without an index.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, InstanceId } from '../../core/ids.js';
 import type { InstanceRange, Space } from '../../engine/log-store.js';
@@ -14,15 +45,18 @@ import type { SegmentFiles } from './segment-files.js';
 import type { SegmentMap } from './segment-map.js';
 import type { SegmentSizes } from './segment-sizes.js';
 
+/** Copies are written in frames of about this size, so that commits can run between them. */
 const COPY_BYTES = 1024 * 1024;
-/** Groups share segments, so what one has trimmed only becomes free when the records of the others are copied. */
+/** The oldest segment is rewritten when closed segments take this many times the space of their needed records. */
 const WASTE_FACTOR = 2;
-const TIGHT_WASTE_FACTOR = 1.2;
-const TIGHT_SHARE = 1 / 4;
-const TIGHT_BYTES_MAX = 2 * 1024 ** 3;
-/** While space is short, a segment is copied if the log needs less than this share of it. Each start leaves such a segment. */
+/** The same limit while space is low. */
+const REPACK_WASTE_FACTOR = 1.2;
+/** Space is low when less than this share of the disk is free, and less than LOW_SPACE_BYTES_MAX. */
+const LOW_SPACE_SHARE = 1 / 4;
+const LOW_SPACE_BYTES_MAX = 2 * 1024 ** 3;
+/** While space is low, a segment is rewritten if less than this share of it is needed. */
 const SPARSE_SHARE = 1 / 2;
-/** A start adds one segment, so it's enough if it waits for this many to go. */
+/** An opening that is low on space waits for at most this many removals. That is enough, because it only adds one segment. */
 const SEGMENTS_AT_START = 3;
 /** Under a quota or on a full disk, copies may use this share of the free space. Deletes and checkpoints need the rest. */
 const COPY_SHARE = 1 / 2;
@@ -55,16 +89,18 @@ export class Compaction {
   /** Held by a pass, and by each step of `rewriteAll`, so that a trim only waits for one step. */
   readonly #mutex = new Mutex();
   /** Caches `keptBytes` for closed segments that the log needs, so that a pass only examines those that have changed. */
-  readonly #needed = new Map<Segment, number>();
-  /** The first instance of each group when that cache was last updated. */
-  readonly #firsts = new Map<GroupId, InstanceId>();
-  /** What the last two trims of each group have deleted. */
-  readonly #trims = new Map<GroupId, readonly InstanceRange[]>();
-  /** The files of segments with lower numbers aren't reused, because their bytes must leave the disk. */
+  readonly #keptBytesCache = new Map<Segment, number>();
+  /** Each group's first needed instance as of the last `#invalidateCache`. */
+  readonly #cachedFirsts = new Map<GroupId, InstanceId>();
+  /** The last two ranges by which each group's first instance has moved. See `#isBeingTrimmed`. */
+  readonly #recentTrims = new Map<GroupId, readonly InstanceRange[]>();
+  /**
+   * Set by `rewriteAll`. Segments with lower numbers are deleted instead of reused, because a spare file still has its old bytes.
+   */
   #reusedFrom = 0;
   #running: Promise<void> | null = null;
   #failure: string | null = null;
-  #wasTight = false;
+  #wasRepacking = false;
   #isStopped = false;
 
   constructor(log: OpenLog, store: CompactedStore) {
@@ -83,25 +119,32 @@ export class Compaction {
     this.#running ??= this.#mutex
       .run(() => this.#pass(segmentsMax))
       .then(
-        () => this.#ended(null),
-        (error: unknown) => this.#ended(messageOf(error)),
+        () => this.#passEnded(null),
+        (error: unknown) => this.#passEnded(messageOf(error)),
       );
   }
 
-  /** Called at each opening. On a full disk, it waits for some space, because a process that keeps crashing might never finish a pass. */
+  /**
+   * Called at each opening. If space is low, it waits for the first removals, because a process that keeps crashing would
+   * otherwise add a segment at each start, and never live long enough to remove one.
+   */
   async opened(): Promise<void> {
-    if (this.#isShort()) {
+    if (this.#isLowOnSpace()) {
       this.start(SEGMENTS_AT_START);
       await this.#running;
     }
     this.start();
   }
 
-  /** Called after each commit, because the unused ends of large segments may be all the space there is. */
+  /**
+   * Called after each commit. Starts a pass when repacking becomes worthwhile, and every time while the store is at a quota.
+   * There may be nothing to trim then, and the unused ends of large, preallocated segments may be the only space that can be
+   * freed.
+   */
   startIfShortOfSpace(): void {
-    const isTight = this.#isTight();
-    if (this.#store.quota.isReached || (isTight && !this.#wasTight)) this.start();
-    this.#wasTight = isTight;
+    const shouldRepack = this.#shouldRepack();
+    if (this.#store.quota.isReached || (shouldRepack && !this.#wasRepacking)) this.start();
+    this.#wasRepacking = shouldRepack;
   }
 
   /** Resolves after a pass that began after this call, because a running one may have missed what was just trimmed. */
@@ -111,7 +154,7 @@ export class Compaction {
     await this.#running;
   }
 
-  /** Resolves when the running pass has ended. No other one begins, because the next opening owns the files. */
+  /** Resolves when the running pass has ended. No further pass starts, because the files belong to the next opening. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
@@ -119,8 +162,8 @@ export class Compaction {
   }
 
   /**
-   * Replaces all files that the log has used so far with new ones, which only get the records that it needs. Throws if a segment
-   * must stay. Only one call may run at a time.
+   * Replaces all files that the log has used so far with new ones, which only get the needed records. Throws if a segment must
+   * stay, because it has an unreadable record or there is no space for the copies. Only one call may run at a time.
    */
   async rewriteAll(): Promise<void> {
     const { files, segments, writer } = this.#log;
@@ -130,28 +173,32 @@ export class Compaction {
     });
     const damaged = new Set<Segment>();
     while (await this.#mutex.run(() => this.#rewriteOldest(damaged)));
-    // Otherwise damage in the last copies would look like an interrupted write.
+    // The originals are gone. Without a frame after the last copies, recovery would discard them as a torn write if they got
+    // damaged.
     await this.#store.write(() => writer.mark('flush'));
     const stayed = segments.filter(({ number }) => number < this.#reusedFrom);
-    if (stayed.length > 0) throw this.#unreadableIn(stayed);
+    if (stayed.length > 0) throw this.#unreadableError(stayed);
   }
 
-  /** Takes one step of `rewriteAll`. Returns false if none is left. */
+  /**
+   * Takes one step of `rewriteAll`: it rewrites the oldest segment, or starts a new one if the oldest is among those that always
+   * stay. Returns false if no step is left.
+   */
   async #rewriteOldest(damaged: Set<Segment>): Promise<boolean> {
     const { segments, sizes, writer } = this.#log;
     if (this.#isStopped) throw new Error('the store was closed or reopened');
     await writer.saved;
-    this.#forgetChanged();
-    // Without an index its end is checked against the segment that follows.
+    this.#invalidateCache();
+    // Skip damaged segments, but stop at one without an index (invariant 4).
     const oldest = segments.find((segment) => !damaged.has(segment) || !segment.isIndexed);
     if (oldest === undefined || oldest.number >= this.#reusedFrom || damaged.has(oldest)) return false;
     const isRecent = segments.slice(-SEGMENTS_KEPT).includes(oldest);
     if (isRecent || this.#neededIn(oldest).next().done !== true) {
       const copiedBytes = isRecent ? 0 : this.#keptBytes(oldest);
       await this.#store.refreshSpace();
-      // Either can begin a segment.
+      // Both kinds of step can start a new segment, which needs space too.
       const bytes = copiedBytes + sizes.segmentBytes;
-      if (this.#store.space().free < bytes || !(await this.#hasRoomFor(copiedBytes))) {
+      if (this.#store.space().free < bytes || !(await this.#quotaAllows(copiedBytes))) {
         const needed = `the store needs ${Math.ceil(bytes / 1024 ** 2)} MB of free space to copy the values that it keeps`;
         throw new Error(
           `${segmentFile(oldest.number)} and later files stay, because ${needed}; add space, or shorten the retention`,
@@ -163,7 +210,7 @@ export class Compaction {
     return true;
   }
 
-  #unreadableIn(stayed: readonly Segment[]): Error {
+  #unreadableError(stayed: readonly Segment[]): Error {
     const [oldest] = stayed as [Segment];
     const [record] = this.#neededIn(oldest);
     const files = `${segmentFile(oldest.number)}${stayed.length > 1 ? ` and ${stayed.length - 1} more files stay` : ' stays'}`;
@@ -174,33 +221,34 @@ export class Compaction {
     return new Error(`${files}, because ${what} is still kept but can't be read, so it can't be copied; ${remedy}`);
   }
 
-  #ended(failure: string | null): void {
+  #passEnded(failure: string | null): void {
     this.#failure = failure;
     this.#running = null;
   }
 
   async #pass(segmentsMax: number): Promise<void> {
     const { segments, writer } = this.#log;
-    // Later segments hold the copies of this pass. Large records may need as many segments as before, so it would never end.
+    // Segments after this one get the copies of this pass, and must not be rewritten by it. Copies of large records can take as
+    // many segments as the originals did, so the pass would never end.
     const lastNumber = segments.at(-1)?.number ?? 0;
-    /** These stay until their damaged records are trimmed or repaired, because the disk might return them after all. */
+    /** Segments with a needed record that this pass failed to read. The next pass tries them again. */
     const damaged = new Set<Segment>();
     for (let count = 0; count < segmentsMax; count++) {
       await writer.saved;
-      this.#forgetChanged();
+      this.#invalidateCache();
       const unneeded = this.#findUnneeded();
       if (unneeded !== null) {
         await this.#remove(unneeded);
         continue;
       }
-      const sparse = this.#isShort() ? await this.#findSparse(lastNumber, damaged) : null;
+      const sparse = this.#isLowOnSpace() ? await this.#findSparse(lastNumber, damaged) : null;
       if (sparse !== null) {
         await this.#rewrite(sparse, damaged);
         continue;
       }
       const oldest = segments.slice(0, -SEGMENTS_KEPT).find((segment) => !damaged.has(segment));
       if (oldest === undefined || oldest.number > lastNumber || !this.#isWasteful()) return;
-      if (!(await this.#hasRoomFor(this.#keptBytes(oldest)))) return;
+      if (!(await this.#quotaAllows(this.#keptBytes(oldest)))) return;
       await this.#rewrite(oldest, damaged);
     }
   }
@@ -212,30 +260,31 @@ export class Compaction {
     else damaged.add(oldest);
   }
 
-  #forgetChanged(): void {
+  /** Drops the cached sizes of segments in which records were trimmed or replaced since the last call. */
+  #invalidateCache(): void {
     const { map, state } = this.#log;
     for (const group of state.groups.keys()) {
-      const [former, first] = [this.#firsts.get(group) ?? 0, this.#firstOf(group)];
+      const [former, first] = [this.#cachedFirsts.get(group) ?? 0, this.#firstOf(group)];
       if (first === former) continue;
-      this.#firsts.set(group, first);
+      this.#cachedFirsts.set(group, first);
       const range = { first: Math.min(former, first), end: Math.max(former, first) };
-      // The sizes include replaced records, which the map doesn't list.
-      for (const segment of this.#needed.keys())
-        if (segment.positions.overlaps(group, range)) this.#needed.delete(segment);
-      this.#trims.set(group, [...(this.#trims.get(group) ?? []).slice(-1), range]);
+      // Search the indexes instead of the map, because the cached sizes also count replaced records, which the map doesn't list.
+      for (const segment of this.#keptBytesCache.keys())
+        if (segment.positions.overlaps(group, range)) this.#keptBytesCache.delete(segment);
+      this.#recentTrims.set(group, [...(this.#recentTrims.get(group) ?? []).slice(-1), range]);
     }
-    for (const segment of map.changed) this.#needed.delete(segment);
+    for (const segment of map.changed) this.#keptBytesCache.delete(segment);
     map.changed.clear();
   }
 
   /** Returns the oldest segment whose records were all trimmed or written again later, or null. */
   #findUnneeded(): Segment | null {
     for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
-      if (!this.#needed.has(segment)) {
+      if (!this.#keptBytesCache.has(segment)) {
         if (this.#neededIn(segment).next().done === true) return segment;
-        this.#needed.set(segment, this.#keptBytes(segment));
+        this.#keptBytesCache.set(segment, this.#keptBytes(segment));
       }
-      // Without an index its end is checked against the segment that follows.
+      // Invariant 4.
       if (!segment.isIndexed) return null;
     }
     return null;
@@ -243,29 +292,32 @@ export class Compaction {
 
   /** Returns the oldest segment that is mostly unused, and whose records fit into the free space, or null. */
   async #findSparse(lastNumber: number, damaged: ReadonlySet<Segment>): Promise<Segment | null> {
-    // This includes what the reserve lacks, which can only return after these segments have gone.
+    // `store.space()` would hide the space that the reserve file lacks. Copies must be able to use that space, because the
+    // reserve file may only fit again after the sparse segments are gone.
     const { free } = await this.#store.quota.space();
     for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
       if (segment.number > lastNumber) break;
       const keptBytes = this.#keptBytes(segment);
-      const isSparse = keptBytes < SPARSE_SHARE * segment.size && !damaged.has(segment) && !this.#isShrinking(segment);
-      if (isSparse && keptBytes <= COPY_SHARE * free && (await this.#hasRoomFor(keptBytes))) return segment;
+      const isSparse =
+        keptBytes < SPARSE_SHARE * segment.size && !damaged.has(segment) && !this.#isBeingTrimmed(segment);
+      if (isSparse && keptBytes <= COPY_SHARE * free && (await this.#quotaAllows(keptBytes))) return segment;
       if (!segment.isIndexed) break;
     }
     return null;
   }
 
   /**
-   * Returns whether some group is being trimmed through this segment in small steps, as it is while a full store moves its values. The next
-   * trims will probably empty the segment then. Copies of its records would become waste among the new pages, until no space is left.
+   * Returns whether a group's last two trims both deleted records in this segment. That happens while a full store moves the
+   * values of streams, one page and one small trim at a time, and the next trims will probably empty the segment for free.
+   * Copying its records now would put them among the new pages, where they would soon be garbage that keeps using space.
    */
-  #isShrinking({ positions }: Segment): boolean {
-    for (const [group, trims] of this.#trims)
+  #isBeingTrimmed({ positions }: Segment): boolean {
+    for (const [group, trims] of this.#recentTrims)
       if (trims.length === 2 && trims.every((range) => positions.overlaps(group, range))) return true;
     return false;
   }
 
-  /** Returns whether closed segments use much more than their remaining records, plus the segments that always stay. */
+  /** Returns whether the closed segments take enough space beyond their needed records to justify rewriting the oldest. */
   #isWasteful(): boolean {
     const { segments, sizes } = this.#log;
     const closed = segments.slice(0, -1);
@@ -274,13 +326,17 @@ export class Compaction {
     const slackBytes = SEGMENTS_KEPT * sizes.segmentBytes;
     if (segments.length <= SEGMENTS_KEPT) return false;
     if (usedBytes > WASTE_FACTOR * keptBytes + slackBytes) return true;
-    if (!this.#isTight()) return false;
-    // Large records leave the end of each segment unused, and would do so again if they were copied. That would only use up the space.
+    if (!this.#shouldRepack()) return false;
+    // Repacking counts written bytes instead of file sizes. Large records leave the end of each segment unused, and their copies
+    // would do the same, so rewriting such segments would use up free space and gain nothing.
     const writtenBytes = closed.reduce((sum, segment) => sum + this.#filledBytes(segment), 0);
-    return writtenBytes > TIGHT_WASTE_FACTOR * keptBytes + slackBytes;
+    return writtenBytes > REPACK_WASTE_FACTOR * keptBytes + slackBytes;
   }
 
-  /** Estimates the size of all records in a segment. If it's from a time when segments were larger, all of it counts. */
+  /**
+   * Estimates the size of all records in a segment, needed or not. A file from a time when segments were much larger counts in
+   * full, because rewriting it does free its unused end.
+   */
   #filledBytes({ positions, size }: Segment): number {
     if (size > 2 * this.#log.sizes.segmentBytes) return size;
     let bytes = 0;
@@ -288,44 +344,45 @@ export class Compaction {
     return bytes;
   }
 
-  /** Returns whether space is worth more than the time to copy records, and still suffices for the copies. */
-  #isTight(): boolean {
-    return this.#isShort() && this.#store.space().free > SEGMENTS_KEPT * this.#log.sizes.segmentBytes;
+  /** Returns whether space is low enough to justify more copying, but not too low for the copies. */
+  #shouldRepack(): boolean {
+    return this.#isLowOnSpace() && this.#store.space().free > SEGMENTS_KEPT * this.#log.sizes.segmentBytes;
   }
 
-  #isShort(): boolean {
+  #isLowOnSpace(): boolean {
     const { total, free } = this.#store.space();
-    return free < Math.min(total * TIGHT_SHARE, TIGHT_BYTES_MAX);
+    return free < Math.min(total * LOW_SPACE_SHARE, LOW_SPACE_BYTES_MAX);
   }
 
-  async #hasRoomFor(copiedBytes: number): Promise<boolean> {
+  /** Returns whether copies of this size are safe under a quota. Always true if the store has never hit one. */
+  async #quotaAllows(copiedBytes: number): Promise<boolean> {
     const { quota } = this.#store;
-    // After the quota was lifted, nothing says how much is free.
+    // After a successful probe, the quota probably still exists, at an unknown distance, so only small copies are risked.
     if (!quota.isReached) return !quota.isSmall || copiedBytes <= this.#log.sizes.segmentBytes;
-    // The last known value may be from before the quota was reached.
+    // Measure again, because the cached free space may be from before the quota was reached.
     const { free } = await quota.space();
     return quota.isReached && copiedBytes <= COPY_SHARE * free;
   }
 
-  /** Copies the records that only this segment has. Leaves out damaged ones. */
+  /** Appends the needed records of this segment to the log. Skips those that are unreadable. */
   async #copyRecordsOf(segment: Segment): Promise<void> {
-    let portion: CopiedRecord[] = [];
+    let batch: CopiedRecord[] = [];
     let bytes = 0;
     for await (const record of this.#log.reader.records(this.#neededIn(segment))) {
       if (record === null) continue;
-      portion.push({ ...record.entry, content: record.content });
+      batch.push({ ...record.entry, content: record.content });
       bytes += record.content.length;
       if (bytes < COPY_BYTES) continue;
-      await this.#copy(portion, segment);
-      portion = [];
+      await this.#copy(batch, segment);
+      batch = [];
       bytes = 0;
     }
-    await this.#copy(portion, segment);
+    await this.#copy(batch, segment);
   }
 
   #copy(records: readonly CopiedRecord[], source: Segment): Promise<void> {
     const { reader, writer } = this.#log;
-    // They may have been trimmed or written again since they were read.
+    // Invariant 2: the filter runs inside the write, so no commit can come between it and the copy.
     const isNeeded = ({ group, instance }: CopiedRecord) =>
       instance >= this.#firstOf(group) && reader.segmentOf(group, instance) === source;
     return this.#store.write(() => writer.copy(records.filter(isNeeded)));
@@ -334,15 +391,16 @@ export class Compaction {
   #remove(segment: Segment): Promise<void> {
     const { segments, map, reader, files, writer } = this.#log;
     return this.#store.write(async () => {
-      // Its index may just be written again.
+      // The writer may be rewriting this segment's index, and would recreate the file after its removal.
       await writer.saved;
       segments.splice(segments.indexOf(segment), 1);
       map.remove(segment);
-      this.#needed.delete(segment);
+      this.#keptBytesCache.delete(segment);
       await reader.files.close(segment);
-      // A spare file doesn't count as free, so it wouldn't repay the space that a full store has borrowed for its moves.
-      const isReused = segment.number >= this.#reusedFrom && !(this.#isShort() && this.#isShrinking(segment));
-      // Without its index the segment would need the one that follows, which may be gone.
+      // A full store borrows from its reserve to move the values of streams, and waits until trims have freed that space again. A
+      // spare file doesn't count as free space, so delete the file in that case.
+      const isReused = segment.number >= this.#reusedFrom && !(this.#isLowOnSpace() && this.#isBeingTrimmed(segment));
+      // Invariant 5: first the segment, then its index.
       try {
         if (!isReused) await this.#store.disk.remove(segmentFile(segment.number));
         else await files.recycle(segment.number);
@@ -356,7 +414,7 @@ export class Compaction {
 
   /** Estimates the size of the records in a segment that are not trimmed. */
   #keptBytes(segment: Segment): number {
-    const cached = this.#needed.get(segment);
+    const cached = this.#keptBytesCache.get(segment);
     if (cached !== undefined) return cached;
     const { positions } = segment;
     let bytes = 0;
@@ -364,6 +422,7 @@ export class Compaction {
     return bytes;
   }
 
+  /** Yields the group and the instance of each needed record in this segment. */
   *#neededIn(segment: Segment): Generator<readonly [GroupId, InstanceId]> {
     for (const [group, { first, end }] of segment.positions.ranges()) {
       for (const extent of this.#log.map.within(group, Math.max(first, this.#firstOf(group)), end)) {

@@ -1,4 +1,4 @@
-// Tells the free space of a store without waiting: the last known value, less the bytes that were written since.
+// Estimates the free space of a store without waiting for the disk: the last measurement, minus the bytes written since.
 import { type Space, UNLIMITED } from '../../engine/log-store.js';
 
 const STALE_MS = 1000;
@@ -26,18 +26,20 @@ export class FreeSpace {
 
   wrote(bytes: number): void {
     this.#written += bytes;
-    // Another program may have freed space. With the old value, the next command would be refused.
+    // Also refresh an old value, because another program may have freed space, and the next command would be refused needlessly.
     if (this.#isStale || this.#written > this.#space.total * STALE_SHARE) void this.refresh();
   }
 
-  /** Like `refresh`, but never joins a reading that has begun earlier. */
+  /**
+   * Like `refresh`, but waits for a measurement that starts after this call, so that it includes files that were just deleted.
+   */
   async changed(): Promise<void> {
     await this.#reading;
     await this.refresh();
   }
 
   refresh(): Promise<void> {
-    this.#reading ??= this.#ask().finally(() => {
+    this.#reading ??= this.#measure().finally(() => {
       this.#reading = null;
     });
     return this.#reading;
@@ -47,7 +49,7 @@ export class FreeSpace {
     return this.#clock() - this.#readAt > STALE_MS;
   }
 
-  async #ask(): Promise<void> {
+  async #measure(): Promise<void> {
     this.#readAt = this.#clock();
     const before = this.#written;
     try {

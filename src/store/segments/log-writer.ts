@@ -27,17 +27,20 @@ export interface LogStart {
   readonly before: Pick<FrameHeader, 'flush' | 'sum'>;
 }
 
-/** The state of the newest segment continues the one before it, which stays in case the newest one is damaged. */
+/**
+ * The newest two segments are never deleted. If the last one's state frame is damaged, recovery starts from the one before it.
+ */
 export const SEGMENTS_KEPT = 2;
-/** A segment has this many times the size of the state that it begins with. Otherwise it would hold little else. */
+/** A segment can grow to at least this many times the size of its state frame. Otherwise it might hold little else. */
 const STATES_PER_SEGMENT = 4;
+/** A segment counts as oversized if it has more than this many times the present segment size. */
 const LARGE_FACTOR = 4;
 
 interface CurrentSegment {
   readonly segment: Segment;
   readonly file: DiskFile;
   readonly seed: number;
-  /** The next segment is never begun before this position. */
+  /** The segment may grow to this position even if that exceeds the usual size: see STATES_PER_SEGMENT. */
   readonly endMin: number;
 }
 
@@ -51,9 +54,9 @@ export class LogWriter {
   #last: Pick<FrameHeader, 'flush' | 'sum'>;
   #current: CurrentSegment | null = null;
   #position = 0;
-  /** The last frame is empty, so nothing is lost if it looks torn. */
+  /** Whether the last frame is an empty one from `mark`, so that nothing is lost if recovery discards it as torn. */
   #isMarked = false;
-  /** The next opening reads no frame behind the one that ends the log. */
+  /** Set after the 'end' frame. Further writes are refused, because recovery stops reading there. */
   #isEnded = false;
   #saving: Promise<void> = Promise.resolve();
 
@@ -77,8 +80,8 @@ export class LogWriter {
   }
 
   /**
-   * Starts a segment with the complete small state and with `records`, which are those of the last flush. They may be
-   * views of the memory that the new frame will use: `compileAll` copies them before `finish` does so.
+   * Starts a segment with the complete small state and with `records`, which are those of the last flush. The records may be
+   * views of the buffer that FrameWriter reuses. That is safe, because `compileAll` copies them before `finish` overwrites it.
    */
   async begin(records: readonly CopiedRecord[], batch: readonly GroupWrites[] = []): Promise<void> {
     const { identity, epoch, secret, state, segments, map } = this.#start;
@@ -99,7 +102,7 @@ export class LogWriter {
     map.add(segment, frame.entries);
     const stateBytes = bytes.length - records.reduce((sum, { content }) => sum + content.length, 0);
     this.#current = { segment, file, seed, endMin: STATES_PER_SEGMENT * stateBytes };
-    this.#ended(frame.header, bytes.length);
+    this.#advance(frame.header, bytes.length);
     if (before !== undefined) this.saveIndex(before);
   }
 
@@ -115,7 +118,7 @@ export class LogWriter {
     return this.#frame.isEmpty ? Promise.resolve() : this.#write('flush', batch);
   }
 
-  /** Writes records again that an older segment holds. */
+  /** Appends copies of records from an older segment, for compaction. */
   async copy(records: readonly CopiedRecord[]): Promise<void> {
     for (const { group, instance, content } of records) {
       this.#frame.add(group, 'record', instance, (copy) => copy.raw(content));
@@ -141,8 +144,9 @@ export class LogWriter {
   }
 
   /**
-   * A record can replace a vote that wasn't chosen. That vote must leave its own index, or it would be read as the chosen value if
-   * this segment went missing. The older indexes come first, so that the next opening repeats an interrupted attempt.
+   * A record in this segment can replace a vote in an older one that wasn't chosen. The older index must then mark that vote as
+   * lost, or it would be read as the chosen value if this segment went missing. The older indexes are written first, so that
+   * after a crash, this segment still has no index, and the next opening repeats the work.
    */
   async #saveIndex(segment: Segment): Promise<void> {
     for (const older of this.#start.map.withReplaced().filter(({ number }) => number < segment.number)) {
@@ -156,7 +160,8 @@ export class LogWriter {
     const path = positionsFile(segment.number);
     const unfinished = `${path}${UNFINISHED}`;
     await withFile(this.#disk, unfinished, 'write', (file) => file.write(bytes, 0));
-    // An opening trusts every index that it finds, and removes segments because of it.
+    // The index only gets its name once it is synced, because an opening trusts any index that it finds, and may then delete the
+    // following segment.
     await this.#disk.rename(unfinished, path);
     segment.isIndexed = true;
   }
@@ -180,8 +185,9 @@ export class LogWriter {
     const frame = this.#frame.finish(seed, this.#last.flush + 1, this.#last.sum, role);
     const replay = (): void => state.replay(frame.entries, (entry) => contentOf(frame, entry));
     const end = this.#position + frame.bytes.length;
-    const fits = end <= segmentEnd && !this.#keepsLargeSegment(segmentEnd);
+    const fits = end <= segmentEnd && !this.#hasOversizedTail(segmentEnd);
     if (!fits || (end > this.#files.ready && !(await this.#files.reserve(end)))) {
+      // The flush doesn't fit, so it becomes a part of the next segment's state frame, and still takes only one frame.
       replay();
       return this.begin(recordsOf(frame), batch);
     }
@@ -189,16 +195,19 @@ export class LogWriter {
     replay();
     indexFrame(segment.positions, this.#position, frame);
     map.add(segment, frame.entries);
-    this.#ended(frame.header, end);
+    this.#advance(frame.header, end);
   }
 
-  /** The last segments are never deleted, so a large one only gives its space back when others follow it. */
-  #keepsLargeSegment(segmentEnd: number): boolean {
+  /**
+   * Returns whether one of the newest segments is from before a quota reduced the segment size. The newest segments are never
+   * deleted, so the writer starts new ones early, and compaction can then free the large file.
+   */
+  #hasOversizedTail(segmentEnd: number): boolean {
     if (!this.#sizes.isShrunk) return false;
     return this.#start.segments.slice(-SEGMENTS_KEPT).some(({ size }) => size > LARGE_FACTOR * segmentEnd);
   }
 
-  #ended(header: FrameHeader, position: number): void {
+  #advance(header: FrameHeader, position: number): void {
     this.#last = header;
     this.#position = position;
     this.#isMarked = false;

@@ -1,5 +1,7 @@
-// Prepares files ahead of the log. Files are filled with zeros before frames are written to them, so that a flush never makes a file
-// grow and a full disk hits the preparation only. Up to half a segment is ready: in the current file, then in the next one.
+// Preallocates the log's files by filling them with zeros in the background. A flush then overwrites existing blocks instead of
+// growing a file, and a full disk fails a write of zeros instead of a commit. Up to half a segment is prepared ahead of the log,
+// first in the current file and then in the next. Files of deleted segments are kept as spares, which need no new zeros, because
+// their old frames fail the checksums of any other segment (see `seedOf`).
 import type { Disk, DiskFile } from './disk.js';
 import { segmentFile } from './segment.js';
 import type { SegmentFiles } from './segment-files.js';
@@ -21,7 +23,7 @@ interface PreparationOptions {
 interface PreparedFile {
   path: string;
   readonly file: DiskFile;
-  /** Bytes that are on disk, whatever they hold. */
+  /** The allocated size of the file. The bytes may be zeros, frames, or leftovers of a former segment. */
   ready: number;
 }
 
@@ -35,7 +37,10 @@ export class Preparation implements SegmentFiles {
   #current: PreparedFile | null = null;
   #next: PreparedFile | null = null;
   #position = 0;
-  /** The current file could not grow. What it has is used up, and then the next file is. */
+  /**
+   * Set when the current file has failed to grow. The log uses up its allocated part, and preallocation moves on to the next
+   * file.
+   */
   #isCurrentStuck = false;
   #opening: Promise<PreparedFile> | null = null;
   #growing: Promise<void> | null = null;
@@ -92,9 +97,12 @@ export class Preparation implements SegmentFiles {
     });
   }
 
-  /** The old name must be gone on disk before the bytes are replaced. */
+  /**
+   * The rename is durable before the file is offered as a spare, so a crash can't leave new bytes under the old segment's name.
+   */
   async recycle(number: number): Promise<void> {
-    const isSpare = this.#spares.length < SPARES_MAX && (await this.#disk.size(segmentFile(number))) <= this.#largest;
+    const isSpare =
+      this.#spares.length < SPARES_MAX && (await this.#disk.size(segmentFile(number))) <= this.#reusableBytesMax;
     const spare = this.#newSpare();
     if (isSpare) await this.#disk.rename(segmentFile(number), spare);
     else await this.#disk.remove(segmentFile(number));
@@ -103,14 +111,14 @@ export class Preparation implements SegmentFiles {
 
   async removeSpares(): Promise<void> {
     this.#spares.length = 0;
-    // The disk also has those that couldn't be opened.
+    // List the directory, because a spare that failed to open is no longer in `#spares`.
     const paths = new Set((await this.#disk.list('')).filter((file) => spareNumber(file) !== null));
     await Promise.allSettled([this.#opening]);
     if (this.#next !== null) paths.add(await this.#closeNext(this.#next));
     for (const path of paths) await this.#disk.remove(path);
   }
 
-  /** Returns its path. */
+  /** Closes the next file once no zeros are being written, and returns its path. */
   async #closeNext(next: PreparedFile): Promise<string> {
     this.#next = null;
     await Promise.allSettled([this.#growing]);
@@ -133,15 +141,15 @@ export class Preparation implements SegmentFiles {
     const spares = this.#spares.splice(0);
     await Promise.allSettled([this.#opening, this.#growing]);
     const next = this.#next;
-    if (next !== null && next.ready > this.#largest) await this.#disk.remove(await this.#closeNext(next));
+    if (next !== null && next.ready > this.#reusableBytesMax) await this.#disk.remove(await this.#closeNext(next));
     for (const spare of spares) {
-      if ((await this.#disk.size(spare)) > this.#largest) await this.#disk.remove(spare);
+      if ((await this.#disk.size(spare)) > this.#reusableBytesMax) await this.#disk.remove(spare);
       else this.#spares.push(spare);
     }
   }
 
-  /** A segment with a very large value has more than its share. */
-  get #largest(): number {
+  /** Files above this size aren't reused. They held a very large value, or are from a time when segments were larger. */
+  get #reusableBytesMax(): number {
     return this.#options.sizes.segmentBytes + this.#zeros.length;
   }
 
@@ -161,7 +169,7 @@ export class Preparation implements SegmentFiles {
     }
   }
 
-  /** Adds a piece to this file; null: to the next one. Returns whether there was space. */
+  /** Appends one piece of zeros to `file`, or to the next file if that is null. Returns false if the write fails. */
   async #extend(file: PreparedFile | null): Promise<boolean> {
     try {
       const target = file ?? (await this.#openNext());
@@ -176,7 +184,9 @@ export class Preparation implements SegmentFiles {
     }
   }
 
-  /** One piece at a time: zeros must never be written twice to an offset where a frame may be by then. */
+  /**
+   * Concurrent callers share one write. A second write of zeros to the same offset could overwrite a frame that is there by then.
+   */
   #grow(target: PreparedFile): Promise<void> {
     this.#growing ??= this.#writeZeros(target).finally(() => {
       this.#growing = null;

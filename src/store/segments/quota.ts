@@ -1,20 +1,25 @@
-// A limit of the disk that `statfs` does not show, such as a quota, inodes, or the metadata of Btrfs. It is only known
-// when a write has failed, and then the files of the store count as the whole disk.
+// A limit that `statfs` doesn't show, such as a user's quota, the number of inodes, or the metadata space of Btrfs. The store
+// only learns of it when a write fails although the disk seems to have space. It then reports the size of its own files at that
+// moment as the size of the disk, so the engine sees an ordinary full disk. reserve.ts probes for more space, and then calls
+// `lift`.
 import type { Space } from '../../engine/log-store.js';
 import { type Disk, isMissing } from './disk.js';
 
-/** With less free space than this, `statfs` explains a failed write. */
+/** If `statfs` shows less free space than this, a failed write means an ordinary full disk, and not a quota. */
 const SHOWN_BYTES_MIN = 4 * 1024 * 1024;
 /** The files are measured again when this share of their size was written. */
 const STALE_SHARE = 1 / 4;
 
 export class Quota {
-  /** Size of the store's files a while ago. Leaves out checkpoints, which come and go. */
+  /** Size of the store's files at the last `measure`. Leaves out checkpoints, which come and go. */
   bytes = 0;
-  /** Whether the limit was ever one of bytes. The store must then assume that its disk is not larger than its files. */
+  /**
+   * Whether the store has ever hit a limit on bytes, as opposed to inodes. It stays set after `lift`, because the limit is
+   * probably still near, so segments and the reserve are sized for the store instead of the disk.
+   */
   isSmall = false;
   readonly #disk: Disk;
-  /** Size of the files when the last write failed. Null if there has been space since. */
+  /** Size of the files when a write last hit the quota. Null if none has, or if the quota was lifted since. */
   #limit: number | null = null;
   #written = 0;
 
@@ -32,11 +37,13 @@ export class Quota {
     return total === null ? shown : { total, free: Math.min(shown.free, total - (await this.measure())) };
   }
 
-  /** Called when a write has failed for lack of space. Returns false if `statfs` shows that, too. */
+  /**
+   * Called when a write has failed for lack of space. Returns true if it has hit a quota, or false if the disk is visibly full.
+   */
   async reach({ syscall }: NodeJS.ErrnoException): Promise<boolean> {
     if (!this.#disk.traits.refusesWhenFull || (await this.#disk.space()).free < SHOWN_BYTES_MIN) return false;
     this.#limit = await this.measure();
-    // If inodes are missing, smaller files would make it worse.
+    // A failure to create a file suggests a lack of inodes, which smaller segments would make worse.
     this.isSmall ||= syscall !== 'open' && syscall !== 'mkdir';
     return true;
   }

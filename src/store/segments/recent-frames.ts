@@ -22,11 +22,13 @@ export class RecentFrames {
     return this.#frames.get(`${segment.number} ${position}`);
   }
 
-  /** No frame replaces another one, because each group goes through them in the same order. */
+  /**
+   * A full cache evicts nothing. Every group reads the frames in the same order, so LRU would evict each one before its next use.
+   */
   add(segment: Segment, { position, header, bytes }: RawFrame): void {
     if (bytes.length > FRAME_BYTES_MAX || this.#bytes + bytes.length > BYTES_MAX) return;
     if (this.#frames.size === 0) void this.#dropLater();
-    // A view would keep all that was read with it.
+    // Copy the bytes, because a view would keep the whole read buffer in memory.
     this.#frames.set(`${segment.number} ${position}`, { position, header, bytes: Buffer.from(bytes) });
     this.#bytes += bytes.length;
   }

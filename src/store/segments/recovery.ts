@@ -1,7 +1,17 @@
-// Reads the state of a store from its files. Changes nothing, so that an inspection can use it, too.
+// Rebuilds the state of a store from its files. It writes nothing, so an inspection can use it too.
 //
-// The small state comes from the newest segment alone. Its frames are read until they end; a frame that is torn counts only when
-// nothing sound follows it. Older segments are needed to read the log, and what is damaged there hides no vote.
+// The small state comes from the newest segment with an intact state frame, by replaying the frames from there on. Older segments
+// only contribute the positions of their records, from their index or else from a scan.
+//
+// The hard part is to tell an interrupted write, which is harmless because it was never acknowledged, from lost data:
+//
+//   41  42  4#              The last frame is damaged, and nothing follows. It counts as torn, and is discarded.
+//   41  4#  43              Frame 43 was written after 42 was synced, so 42 was damaged later.
+//   41  42    watermark 43  The log looks complete, but it once reached 43, so its end is missing.
+//
+// If only an item's content is damaged, the frame's table still says which group is affected. A missing frame or table may have
+// had a promise or a vote of any group, so all groups get a doubt. In an older segment, such a loss hides no promise, because
+// later state frames repeat them. But the lost frame may have replaced a vote that is still readable: see `markLost`.
 import type { StoreId } from '../../core/ids.js';
 import { StoreUnusable } from '../../engine/errors.js';
 import { type Disk, isMissing, withFile } from './disk.js';
@@ -49,14 +59,14 @@ interface Start {
  * flush that this process knows to have been on the disk.
  */
 export async function recover(disk: Disk, acknowledged = 0): Promise<Recovered | null> {
-  // Read before the log, because a node may be writing.
-  const reached = Math.max(acknowledged, await readWatermark(disk));
+  // Read the watermark first. If a node is writing, a later value could be ahead of the log that was read.
+  const durableFlush = Math.max(acknowledged, await readWatermark(disk));
   const files = await disk.list('');
   const numbers = segmentNumbers(files);
   for (let at = numbers.length - 1; at >= 0; at--) {
     const start = await startOf(disk, numbers[at] as number);
     if (start === null) continue;
-    return new Recovery(disk, start, reached).recover(
+    return new Recovery(disk, start, durableFlush).recover(
       numbers.slice(0, at),
       numbers[at] as number,
       numbers.slice(at + 1),
@@ -64,9 +74,9 @@ export async function recover(disk: Disk, acknowledged = 0): Promise<Recovered |
     );
   }
   for (const number of numbers) {
-    if (!(await isBlank(disk, number))) throw ruined(disk, `the beginning of ${segmentFile(number)} is damaged`);
+    if (!(await isBlank(disk, number))) throw unusable(disk, `the beginning of ${segmentFile(number)} is damaged`);
   }
-  if (reached > 0) throw ruined(disk, 'its log is missing');
+  if (durableFlush > 0) throw unusable(disk, 'its log is missing');
   return null;
 }
 
@@ -74,7 +84,7 @@ export function segmentNumbers(files: readonly string[]): number[] {
   return files.flatMap((file) => numberOf(file, 'segment') ?? []).sort((a, b) => a - b);
 }
 
-function ruined(disk: Disk, what: string): StoreUnusable {
+function unusable(disk: Disk, what: string): StoreUnusable {
   const advice = `${disk.removal}, then readmit this node, or restore a backup if it is the only one`;
   return new StoreUnusable(`${disk.label} is damaged (${what}): ${advice}`);
 }
@@ -82,18 +92,18 @@ function ruined(disk: Disk, what: string): StoreUnusable {
 class Recovery {
   readonly #disk: Disk;
   readonly #start: Start;
-  /** The last flush that was on the disk. */
-  readonly #reached: number;
+  /** The last flush that is known to have been on disk. The log must reach it. */
+  readonly #durableFlush: number;
   readonly #state = new GroupStates();
   readonly #segments: Segment[] = [];
   #last: FrameHeader;
   #lastRecords: readonly CopiedRecord[] = [];
   #defect: string | null = null;
 
-  constructor(disk: Disk, start: Start, reached: number) {
+  constructor(disk: Disk, start: Start, durableFlush: number) {
     this.#disk = disk;
     this.#start = start;
-    this.#reached = reached;
+    this.#durableFlush = durableFlush;
     this.#last = start.state.header;
   }
 
@@ -107,7 +117,7 @@ class Recovery {
     newer: readonly number[],
     indexed: readonly number[],
   ): Promise<Recovered> {
-    // In parallel, because a server takes a while for each answer.
+    // These run in parallel, because each one is a round trip on Redis.
     const sizeOf = async (number: number) => [number, await this.#disk.size(segmentFile(number))] as const;
     const sizes = new Map(await Promise.all([...older, newest, ...newer].map(sizeOf)));
     const indexes: (Positions | null)[] = [];
@@ -129,10 +139,10 @@ class Recovery {
     }
     this.#segments.sort((a, b) => a.number - b.number);
     for (const number of [newest, ...newer]) add(number, await this.#replayAll(number), false);
-    const missing = this.#reached - this.#last.flush;
+    const missing = this.#durableFlush - this.#last.flush;
     const end = this.#segments.at(-1);
     if (missing > 0 && end !== undefined)
-      this.#lose(end.positions, `the end of the log is missing (${missing} commits)`);
+      this.#recordLoss(end.positions, `the end of the log is missing (${missing} commits)`);
     this.#state.doubtUnread();
     if (this.#defect !== null) this.#state.doubt(this.#defect);
     return {
@@ -151,7 +161,7 @@ class Recovery {
     let isEmpty = true;
     for await (const found of this.#frames(number)) {
       isEmpty = false;
-      if (found === 'gap') this.#lose(positions, `${segmentFile(number)}: frames are missing`);
+      if (found === 'gap') this.#recordLoss(positions, `${segmentFile(number)}: frames are missing`);
       else this.#replay(found, positions, number);
     }
     return isEmpty ? null : positions;
@@ -159,24 +169,24 @@ class Recovery {
 
   #replay(frame: FoundFrame, positions: Positions, number: number): void {
     this.#last = frame.header;
-    // Written again, a damaged record would get a checksum that is right.
+    // Leave out damaged records. The opening writes the last frame's records again, which would give them valid checksums.
     const sound = frame.entries?.filter((entry) => soundContent(frame, entry) !== null) ?? null;
     this.#lastRecords = recordsOf({ bytes: frame.bytes, entries: sound });
     if (frame.entries === null) {
-      this.#lose(positions, `${segmentFile(number)}: the frame at byte ${frame.position} fails its checksum`);
+      this.#recordLoss(positions, `${segmentFile(number)}: the frame at byte ${frame.position} fails its checksum`);
       return;
     }
     this.#state.replay(frame.entries, (entry) => soundContent(frame, entry));
     indexFrame(positions, frame.position, frame);
   }
 
-  #lose(positions: Positions, what: string): void {
+  #recordLoss(positions: Positions, what: string): void {
     this.#defect ??= what;
     this.#state.loseNewest();
     markLost(positions, this.#segments);
   }
 
-  /** Returns the positions of the records, or null when the segment holds no frame. The small state does not depend on them. */
+  /** Scans an older segment that has no index. Returns the positions of its records, or null if it has no frame. */
   async #readOlder(number: number, newer: readonly number[]): Promise<Positions | null> {
     const positions = new Positions();
     let last: FrameHeader | null = null;
@@ -189,7 +199,8 @@ class Recovery {
     const following = await this.#firstFrame(newer);
     const isContinued = following !== null && (follows(following.header, last) || replaces(following.header, last));
     if (isContinued || last.role === 'end') return positions;
-    // Compaction may have deleted the next segment, so the end of this one isn't necessarily lost.
+    // The next frame doesn't continue this segment. Either its end is lost, or compaction has deleted the segment that followed.
+    // So the newest records so far count as lost, unless the next state frame confirms them by their checksums.
     markLost(positions, this.#segments, await this.#confirmedBy(following, [...this.#segments, { number, positions }]));
     return positions;
   }
@@ -243,13 +254,13 @@ class Recovery {
     const { tearsWrites } = this.#disk.traits;
     const file = await this.#disk.open(segmentFile(number), 'read');
     try {
-      let held: Found | null = null;
+      let pending: Found | null = null;
       const reader = new FrameReader(file, this.#seed(number), PIECE_BYTES);
       for await (const found of scan(reader, SEGMENT_HEADER_BYTES, this.#disk.traits)) {
-        if (held !== null) yield held;
-        held = found;
+        if (pending !== null) yield pending;
+        pending = found;
       }
-      if (held !== null && (!tearsWrites || (held !== 'gap' && isSound(held)))) yield held;
+      if (pending !== null && (!tearsWrites || (pending !== 'gap' && isSound(pending)))) yield pending;
     } finally {
       await file.close();
     }
@@ -260,7 +271,7 @@ class Recovery {
   }
 }
 
-/** An opening writes the last frame that it found again, under the same number. */
+/** Returns whether `header` repeats the frame `last`, as the first frame of each opening does. */
 function replaces(header: FrameHeader, last: FrameHeader | null): boolean {
   return header.flush === last?.flush && header.link === last.link;
 }
@@ -273,7 +284,8 @@ async function startOf(disk: Disk, number: number): Promise<Start | null> {
     const reader = new FrameReader(file, seedOf(number, header.secret), PIECE_BYTES);
     const state = await reader.frame(SEGMENT_HEADER_BYTES);
     if (state?.header.role !== 'state' || state.entries === null) return null;
-    // The frame after it was written when it was on disk. So it was whole once, and only the damaged items are lost.
+    // A damaged state frame is still usable if another frame follows. That proves that it wasn't torn, so only its damaged items
+    // are lost.
     const isWhole =
       !disk.traits.tearsWrites ||
       isSound(state) ||
@@ -295,7 +307,10 @@ async function isBlank(disk: Disk, number: number): Promise<boolean> {
   });
 }
 
-/** Adds the records of a frame to the index. They share its header, table and filling in proportion to their sizes. */
+/**
+ * Adds the records of a frame to the index. Each one's size includes a proportional share of the header, the table and the
+ * padding.
+ */
 export function indexFrame(
   positions: Positions,
   position: number,
@@ -314,9 +329,10 @@ export function recordsOf(frame: Pick<FoundFrame, 'bytes' | 'entries'>): CopiedR
 }
 
 /**
- * Frames are lost here. They may have replaced the newest record of any group, and an older version must not be read in its
- * place. Older instances are replaced only when they were damaged or missing, or with the same value. `confirmed`: records that
- * are known not to have been replaced.
+ * Called where frames are missing. Marks the highest instance so far of each group as lost, because it may be a vote that a
+ * missing frame replaced, and the outdated vote must not be read as the chosen value. Lower instances are safe: they're only
+ * written again if they were damaged or missing, or with the same value. `confirmed` has records that are known not to have been
+ * replaced.
  */
 function markLost(positions: Positions, older: readonly Segment[], confirmed: readonly Entry[] = []): void {
   const all = [...older.map((segment) => segment.positions), positions];

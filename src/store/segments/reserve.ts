@@ -1,5 +1,17 @@
-// Files that only reserve space. If the disk is full, they are deleted, so that a node can start and write a checkpoint.
-// While they are incomplete, the missing part does not count as free, so that the log does not use it.
+// Ballast: files that do nothing but occupy space, so that the store can delete them when the disk is full. The engine stops
+// writing before that point (engine/loop/store-capacity.ts), but another program or a quota can take the rest without warning. A
+// store must write a new segment to open, and a checkpoint before most trims, so without ballast it could never free anything.
+//
+//   reserve          zeros, at most 32 MB. Deleted when an opening or a checkpoint fails for lack of space, or at a quota.
+//   inodes/          empty files, for a disk that runs out of inodes. Deleted together with `reserve`.
+//   start-reserve    written before a checkpoint at a quota, and only deleted for an opening.
+//   reserve-margin   exists only during a probe.
+//
+// While `reserve` is smaller than its target, the missing part doesn't count as free. So the space that its deletion has freed is
+// used for checkpoints and deletes, but the engine doesn't admit new data for it.
+//
+// This class also finds out when a quota no longer applies (see quota.ts). Nothing reports that, so it probes: it writes the
+// whole reserve and a margin. If that succeeds, the quota is forgotten. If not, the files are deleted again.
 import type { Space } from '../../engine/log-store.js';
 import { type Disk, isFull, withFile } from './disk.js';
 import type { FreeSpace } from './free-space.js';
@@ -13,21 +25,25 @@ const INODE_COUNT = 16;
 /** Written and deleted again, to prove that there is more space than the reserve needs. */
 const MARGIN = `${PATH}-margin`;
 /** At a quota, a checkpoint may fill the disk. This file keeps the space for the next start, which deletes that checkpoint. */
-const FOR_START = 'start-reserve';
+const START_RESERVE = 'start-reserve';
 const START_BYTES = 1024 * 1024;
+/** The reserve of a small or nearly full disk, as a share of the disk. Also the margin of a probe, as a share of the store. */
 const SHARE = 1 / 10;
 /** Large enough for the last flush, which every start writes again. */
 const BYTES_MAX = 32 * 1024 * 1024;
-/** A large disk only gets full suddenly if it has a quota, so its reserve is a share of the store, but at least this. */
+/**
+ * A disk with plenty of free space only fills up suddenly if it has a quota. Its reserve is therefore sized for the store instead
+ * of the disk: STORE_SHARE of the store's files, but at least this.
+ */
 const BYTES_MIN = 4 * 1024 * 1024;
 const STORE_SHARE = 1 / 5;
-/** A disk is large if it has this many times the reserve free. */
-const FREE_LARGE = 100;
+/** A disk has plenty of space if this many times its usual reserve is free. */
+const LARGE_DISK_FACTOR = 100;
 /** The reserve only grows if this many times its missing part is free. */
-const FREE_MIN = 2;
+const FREE_TO_GROW_FACTOR = 2;
 const PIECE_BYTES = 1024 * 1024;
 const BETWEEN_PIECES_MS = 20;
-/** How often a store at its quota looks for more space. The pause doubles each time. */
+/** Time between two probes. It doubles each time, up to the maximum. */
 const PROBE_MS = 1000;
 const PROBE_MS_MAX = 8000;
 
@@ -37,12 +53,14 @@ export class Reserve {
   readonly #quota: Quota;
   readonly #pause: (ms: number) => Promise<void>;
   #bytes = 0;
-  /** Changes of the files follow each other. */
+  /** Held while the files are written or deleted. */
   readonly #mutex = new Mutex();
   #isStopped = true;
-  #isWatching = false;
-  /** A checkpoint is being written, which needs the space more than a probe does. */
-  #isNeeded = false;
+  #isProbing = false;
+  /**
+   * Set by each block of a checkpoint, and cleared a second before each probe. A probe would take the space from the checkpoint.
+   */
+  #isCheckpointing = false;
 
   constructor(disk: Disk, space: FreeSpace, quota: Quota, pause: (ms: number) => Promise<void>) {
     this.#disk = disk;
@@ -57,32 +75,33 @@ export class Reserve {
     if (!this.#disk.traits.refusesWhenFull) return;
     this.#bytes = (await this.#disk.list('')).includes(PATH) ? await this.#disk.size(PATH) : 0;
     await this.#quota.measure();
-    // Without its reserve, the store may have been at its quota when the last process ended.
-    const isInDoubt = !isNew && this.#bytes < Math.min(this.#goal, BYTES_MIN) && this.#mayGrow;
-    if (this.#quota.isReached || isInDoubt) await this.#mutex.run(() => this.#probe());
+    // A quota is only known in memory. If the reserve is missing although it seems to fit, the last process may have deleted it
+    // at a quota, so probe before the engine sees any free space.
+    const mayBeAtQuota = !isNew && this.#bytes < Math.min(this.#targetBytes, BYTES_MIN) && this.#mayGrow;
+    if (this.#quota.isReached || mayBeAtQuota) await this.#mutex.run(() => this.#probe());
     else this.grow();
   }
 
   /** The free space, without the part that the reserve still lacks. */
   get space(): Space {
     const space = this.#space.now;
-    return { total: space.total, free: space.free - Math.max(0, this.#goalIn(space) - this.#bytes) };
+    return { total: space.total, free: space.free - Math.max(0, this.#targetFor(space) - this.#bytes) };
   }
 
-  get #goal(): number {
-    return this.#goalIn(this.#space.now);
+  get #targetBytes(): number {
+    return this.#targetFor(this.#space.now);
   }
 
-  #goalIn({ total, free }: Space): number {
+  #targetFor({ total, free }: Space): number {
     if (total === Number.POSITIVE_INFINITY) return 0;
     const ofDisk = Math.min(Math.floor(total * SHARE), BYTES_MAX);
-    if (free <= FREE_LARGE * ofDisk && !this.#quota.isSmall) return ofDisk;
+    if (free <= LARGE_DISK_FACTOR * ofDisk && !this.#quota.isSmall) return ofDisk;
     return Math.min(Math.max(Math.floor(this.#quota.bytes * STORE_SHARE), BYTES_MIN), BYTES_MAX);
   }
 
   get #mayGrow(): boolean {
-    const lacking = this.#goal - this.#bytes;
-    return lacking > 0 && this.#space.now.free >= FREE_MIN * lacking && !this.#quota.isReached;
+    const lacking = this.#targetBytes - this.#bytes;
+    return lacking > 0 && this.#space.now.free >= FREE_TO_GROW_FACTOR * lacking && !this.#quota.isReached;
   }
 
   /** Creates the reserve in the background. */
@@ -92,40 +111,42 @@ export class Reserve {
     this.#mutex.run(() => this.#grow(BETWEEN_PIECES_MS)).catch(this.failed);
   }
 
-  /** Called with the error of any write. Gives the reserve back if the store has reached a quota. */
+  /**
+   * Called with the error of any write. Deletes the reserve if the error reveals a quota, but not if the disk is visibly full.
+   */
   readonly failed = (failure: unknown): void => {
     if (!isFull(failure) || this.#isStopped) return;
     // If this fails, the next write does, too, and reports it.
-    this.#mutex.run(async () => (await this.#reach(failure)) && this.#remove()).catch(() => undefined);
+    this.#mutex.run(async () => (await this.#detectQuota(failure)) && this.#remove()).catch(() => undefined);
   };
 
-  /** Gives the reserve back if the store failed because it was full. Returns whether there was one. */
+  /** Deletes the reserve if `failure` means a full disk or a quota. Returns whether it deleted anything. */
   async release(failure: unknown): Promise<boolean> {
     if (!isFull(failure)) return false;
     return this.#mutex.run(async () => {
-      await this.#reach(failure);
+      await this.#detectQuota(failure);
       return this.#remove();
     });
   }
 
-  /** Called before each write of a checkpoint. When it resolves, no probe uses the space. */
+  /** Called before each block of a checkpoint is written. When it resolves, no probe is using the space. */
   async makeRoom(): Promise<void> {
-    this.#isNeeded = true;
+    this.#isCheckpointing = true;
     if (!this.#quota.isReached) return;
-    // Without this space, the checkpoint must still be tried, because only it can free some.
+    // If even `start-reserve` doesn't fit, try the checkpoint anyway, because the log can't be trimmed without one.
     await this.#mutex.run(() => this.#keepForStart()).catch(() => undefined);
   }
 
   async #keepForStart(): Promise<void> {
-    if ((await this.#disk.size(FOR_START).catch(() => 0)) === START_BYTES) return;
-    await withFile(this.#disk, FOR_START, 'write', (file) => file.write(Buffer.alloc(START_BYTES), 0));
+    if ((await this.#disk.size(START_RESERVE).catch(() => 0)) === START_BYTES) return;
+    await withFile(this.#disk, START_RESERVE, 'write', (file) => file.write(Buffer.alloc(START_BYTES), 0));
   }
 
-  /** Like `release`, but also gives back the space that only a start may use. */
+  /** Like `release`, but also deletes `start-reserve`. Only for an opening that has failed. */
   async releaseAll(failure: unknown): Promise<boolean> {
-    const isKept = isFull(failure) && (await this.#disk.list('')).includes(FOR_START);
+    const isKept = isFull(failure) && (await this.#disk.list('')).includes(START_RESERVE);
     const isReleased = await this.release(failure);
-    if (isKept) await this.#disk.remove(FOR_START);
+    if (isKept) await this.#disk.remove(START_RESERVE);
     return isKept || isReleased;
   }
 
@@ -135,61 +156,65 @@ export class Reserve {
     await this.#mutex.idle;
   }
 
-  /** Whether something else waits for its turn, such as a release. */
+  /** Whether growing must stop, because the store is closing or another operation, such as a release, is waiting. */
   get #mustYield(): boolean {
     return this.#isStopped || this.#mutex.isWanted;
   }
 
-  async #reach(failure: NodeJS.ErrnoException): Promise<boolean> {
+  async #detectQuota(failure: NodeJS.ErrnoException): Promise<boolean> {
     const isReached = await this.#quota.reach(failure);
-    if (isReached) void this.#watch();
+    if (isReached) void this.#probeUntilLifted();
     return isReached;
   }
 
-  /** Looks for more space until there is some, because nothing reports that a quota was raised. */
-  async #watch(): Promise<void> {
-    if (this.#isWatching) return;
-    this.#isWatching = true;
+  /** Probes until the quota is lifted or the store stops, because nothing reports that a quota was raised. */
+  async #probeUntilLifted(): Promise<void> {
+    if (this.#isProbing) return;
+    this.#isProbing = true;
     for (let pauseMs = PROBE_MS; this.#quota.isReached; pauseMs = Math.min(2 * pauseMs, PROBE_MS_MAX)) {
       await this.#pause(pauseMs - PROBE_MS);
-      this.#isNeeded = false;
+      this.#isCheckpointing = false;
       await this.#pause(PROBE_MS);
       // The next opening probes.
       if (this.#isStopped) break;
-      if (!this.#isNeeded && this.#quota.isReached) await this.#mutex.run(() => this.#probe()).catch(() => undefined);
+      if (!this.#isCheckpointing && this.#quota.isReached)
+        await this.#mutex.run(() => this.#probe()).catch(() => undefined);
     }
-    this.#isWatching = false;
+    this.#isProbing = false;
   }
 
-  /** Lifts the quota if the whole reserve and some more can be written. Otherwise leaves all space to the store. */
+  /**
+   * Lifts the quota if the whole reserve and a margin can be written. Otherwise deletes them, so that the store can use the
+   * space.
+   */
   async #probe(): Promise<void> {
-    let isWhole = false;
+    let hasSpace = false;
     try {
       if (await this.#grow(0)) {
         const margin = Buffer.alloc(Math.min(Math.floor(this.#quota.bytes * SHARE), BYTES_MIN));
         await withFile(this.#disk, MARGIN, 'write', (file) => file.write(margin, 0));
         await this.#disk.remove(MARGIN);
-        isWhole = true;
+        hasSpace = true;
       }
     } catch (error) {
-      if (isFull(error)) await this.#reach(error);
+      if (isFull(error)) await this.#detectQuota(error);
     }
-    if (isWhole) this.#quota.lift();
+    if (hasSpace) this.#quota.lift();
     else await this.#remove();
-    if (this.#quota.isReached) void this.#watch();
+    if (this.#quota.isReached) void this.#probeUntilLifted();
     await this.#space.changed();
   }
 
   /** Returns whether the reserve is complete. */
   async #grow(pauseMs: number): Promise<boolean> {
-    const goal = this.#goal;
+    const targetBytes = this.#targetBytes;
     await withFile(this.#disk, PATH, 'write', async (file) => {
-      while (this.#bytes < goal && !this.#mustYield) {
-        const piece = Buffer.alloc(Math.min(PIECE_BYTES, goal - this.#bytes));
+      while (this.#bytes < targetBytes && !this.#mustYield) {
+        const piece = Buffer.alloc(Math.min(PIECE_BYTES, targetBytes - this.#bytes));
         await file.write(piece, this.#bytes);
         this.#bytes += piece.length;
         this.#space.wrote(piece.length);
-        // The first part must get its space before the log does.
+        // Write the first BYTES_MIN without pauses, so that under a small quota the reserve gets its space before the log does.
         if (pauseMs > 0 && this.#bytes > BYTES_MIN) await this.#pause(pauseMs);
       }
     });

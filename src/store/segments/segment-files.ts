@@ -1,4 +1,4 @@
-// The files that the log is written to.
+// Provides the files that the log is written to. preparation.ts implements this for disks that refuse writes when they're full.
 import type { Disk, DiskFile } from './disk.js';
 import { segmentFile } from './segment.js';
 
@@ -13,15 +13,15 @@ export interface SegmentFiles {
   reserve(end: number): Promise<boolean>;
   /** The log now ends at `position` of the current segment. */
   advance(position: number): void;
-  /** Takes the file of a segment that is no longer needed. */
+  /** Deletes the file of a segment that is no longer needed, or keeps it as a spare for a later segment. */
   recycle(number: number): Promise<void>;
-  /** Deletes the files that wait to become segments, because they may have the bytes of former ones. */
+  /** Deletes all spare files, because they may still have the bytes of former segments. */
   removeSpares(): Promise<void>;
   /** When it resolves, no write is running. */
   stop(): Promise<void>;
 }
 
-/** On a disk that never gets full, files simply grow. */
+/** Lets files grow with each write. Used for Redis and memory, where preallocation would gain nothing. */
 export class GrowingFiles implements SegmentFiles {
   readonly failure = null;
   readonly ready = Number.POSITIVE_INFINITY;

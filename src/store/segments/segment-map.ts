@@ -1,4 +1,5 @@
-// Maps ranges of instances to the segment with their newest records, so that neither a read nor a trim searches all segments.
+// Maps ranges of instances to the segment with their newest records. Streams can keep a log for years, so a lookup is a binary
+// search, and neither a read nor a trim goes through all segments.
 import type { GroupId, InstanceId } from '../../core/ids.js';
 import type { InstanceRange } from '../../engine/log-store.js';
 import type { Entry } from './frame.js';

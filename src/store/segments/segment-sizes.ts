@@ -1,7 +1,7 @@
 import type { Quota } from './quota.js';
 
 const SEGMENT_BYTES_MIN = 1024 * 1024;
-/** Space is given back by segments, so a small disk has small ones. */
+/** Space is freed one segment at a time, so a small disk needs small segments. */
 const SEGMENTS_PER_DISK = 64;
 /** A small store has small segments, too, and prepares little, because it may be close to a quota that it doesn't know yet. */
 const SEGMENTS_PER_STORE = 4;
@@ -33,12 +33,12 @@ export class SegmentSizes {
 
   /** How much space is prepared ahead of the log. */
   get aheadBytes(): number {
-    // Each start leaves the prepared space unused, and at a quota, that comes out of the reserve.
+    // Each restart abandons the preallocated part of the current segment, and at a quota, that space comes out of the reserve.
     if (this.#quota.isReached) return AHEAD_BYTES_MIN;
     return Math.min(this.segmentBytes / 2, Math.max(this.#quota.bytes * AHEAD_SHARE, FIRST_AHEAD_BYTES));
   }
 
-  /** Whether much larger files must give their space back soon. */
+  /** Whether a quota has reduced the segment size. Files from before that are then replaced as soon as possible. */
   get isShrunk(): boolean {
     return this.#quota.isSmall;
   }

@@ -1,4 +1,4 @@
-// A segment: a file of frames with a number. It begins with a header that says whose it is.
+// A segment is a numbered file of frames. Its header names the store and the opening that wrote it.
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { StoreId } from '../../core/ids.js';
@@ -7,10 +7,12 @@ import { tooNew } from '../../state/format/protocol.js';
 import type { Positions } from './positions.js';
 
 const MAGIC = 'paxmesh log\n';
-/** The protocol that has last changed any file of a store. Older releases read it first, and then leave the store alone. */
+/**
+ * The latest protocol that changed the format of any file in a store. An older release reads this first, and refuses the store.
+ */
 const PROTOCOL = 1;
 const NUMBER_DIGITS = 10;
-/** The first frame follows. */
+/** The first frame starts at this position. */
 export const SEGMENT_HEADER_BYTES = 512;
 const SUM_AT = SEGMENT_HEADER_BYTES - 4;
 
@@ -47,7 +49,7 @@ export function seedOf(number: number, secret: number): number {
 }
 
 export const segmentFile = (number: number): string => `${String(number).padStart(NUMBER_DIGITS, '0')}.segment`;
-/** Follows the name of an index until all of it is on disk. */
+/** Suffix of an index file until it is completely on disk. */
 export const UNFINISHED = '.unfinished';
 export const positionsFile = (number: number): string => `${String(number).padStart(NUMBER_DIGITS, '0')}.index`;
 
