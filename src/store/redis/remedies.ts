@@ -54,7 +54,7 @@ function missingRight({ user }: RedisAddress, [, direct, scripted = '']: RegExpE
   return `run ACL SETUSER ${user} +${right}; docs/operations/redis.md lists all rights that a node needs`;
 }
 
-/** `keys`: the pattern of all keys of the node. */
+/** Returns advice for this error message. `keys` is the pattern that matches all keys of the node. */
 export function remedyFor(error: string, address: RedisAddress, keys: string): string {
   for (const [pattern, remedy] of REMEDIES) {
     const match = pattern.exec(error);
