@@ -1,5 +1,6 @@
-// Compares the speed of a peer's clock with that of this node, because leases and locks need clocks that run at nearly
-// the same speed. Each heartbeat carries the time of its sender. In each window, the one with the shortest way counts.
+// Compares the speed of a peer's clock with this node's, because leases and locks need clocks that run at nearly the same speed.
+// Each heartbeat carries its sender's time. Network delays would distort the result, so only the least delayed heartbeat of each
+// window is used, and the rate is the slope between those of two consecutive windows.
 import type { Millis } from '../core/ids.js';
 
 const WINDOW_MS = 5000;
@@ -10,14 +11,17 @@ interface Sample {
 }
 
 export class ClockRate {
-  /** The sample of the last window. */
-  #before: Sample | null = null;
+  /** The least delayed heartbeat of the previous window. */
+  #previousBest: Sample | null = null;
   #best: Sample | null = null;
   #endsAt: Millis | null = null;
-  #last = 0;
+  #previousDifference = 0;
   #difference = 0;
 
-  /** 0.1 if the peer's clock runs 10 % faster than that of this node. One window alone may be wrong, so two must agree. */
+  /**
+   * 0.1 if the peer's clock runs 10% faster than this node's. A single measurement can be wrong, so this is the smaller of the
+   * last two, or 0 if their signs differ.
+   */
   get difference(): number {
     return this.#difference;
   }
@@ -31,14 +35,16 @@ export class ClockRate {
   }
 
   #closeWindow(now: Millis): void {
-    const [before, best] = [this.#before, this.#best];
+    const [before, best] = [this.#previousBest, this.#best];
     if (before !== null && best !== null && best.ours > before.ours) {
       const difference = (best.theirs - before.theirs) / (best.ours - before.ours) - 1;
-      const agree = Math.sign(difference) === Math.sign(this.#last);
-      this.#difference = agree ? Math.sign(difference) * Math.min(Math.abs(difference), Math.abs(this.#last)) : 0;
-      this.#last = difference;
+      const agree = Math.sign(difference) === Math.sign(this.#previousDifference);
+      this.#difference = agree
+        ? Math.sign(difference) * Math.min(Math.abs(difference), Math.abs(this.#previousDifference))
+        : 0;
+      this.#previousDifference = difference;
     }
-    this.#before = best;
+    this.#previousBest = best;
     this.#best = null;
     this.#endsAt = now + WINDOW_MS;
   }

@@ -1,5 +1,5 @@
-// Pieces of tunnels that wait for a link. Only one frame of them is in the socket at a time, so that a vote never waits behind
-// all of them. Each tunnel limits its own share.
+// Queues the messages of tunnels, which carry calls between nodes and can be large. Only one frame of them is in the socket at a
+// time, so a vote never waits behind the whole queue. The queue needs no limit, because each tunnel limits what it has in flight.
 
 import type { TunnelMessage } from '../engine/messages.js';
 import type { FrameEncoder } from './codec/frame.js';

@@ -56,7 +56,7 @@ export class FrameEncoder {
     return true;
   }
 
-  /** The finished frame; the next one starts. */
+  /** Returns the finished frame, and starts the next one. */
   finish(): Buffer {
     const writer = this.#writer;
     if (this.#count === 0) this.#begin();
@@ -110,8 +110,11 @@ export class FrameDecoder {
 }
 
 /**
- * AES-256-GMAC (NIST SP 800-38D), with the head of the frame as its nonce. A nonce must never repeat under one key, so each encoder needs
- * its own key. The handshake derives a new one for each direction of each link.
+ * AES-256-GMAC (NIST SP 800-38D), with the head of the frame as its nonce. HMAC took up to a tenth of a node's CPU time: on a CPU
+ * without SHA instructions, it needs 79 µs for an 11 KB frame, and GMAC needs 9 µs.
+ *
+ * The risk is that a nonce that repeats under one key lets an attacker forge frames. Sequence numbers start at 0 in every
+ * encoder, so a key must only ever serve one direction of one connection. The handshake derives a new one for each.
  */
 function macOf(key: KeyObject, bytes: Uint8Array): Buffer {
   const cipher = createCipheriv('aes-256-gcm', key, bytes.subarray(0, HEAD_BYTES));
