@@ -1,6 +1,24 @@
-// One budget for the store that all groups of a node share. Only a checkpoint allows trimming, so the next one of each group must
-// always fit. When space is short, all logs give back what has no kept values. group/admission.ts decides what
-// the rest is used for.
+// The space budget that all groups of a node share. It turns the store's free space into a level (`ROOM`), which says what kinds
+// of commands still fit, and tells each log how far to shrink. group/admission.ts combines the levels of all voters, and
+// docs/internals/full-disk.md tells the whole story.
+//
+// Freeing space takes space: a command must be committed, and a checkpoint written, before the log can be trimmed. So two amounts
+// are set aside, the next checkpoint of every group and a reserve. From left to right, the store fills up:
+//
+//                   isShort      free <= 0              low-water mark
+//   ------------------|-------------|-------------+-----------|--------------------------------------|  no free space
+//                     |  logs are   | checkpoints |   1/4 of  |          3/4 of the reserve          |
+//                     |  shortened  |             |  reserve  |
+//   <----------- all --------------> <------- deletes -------> the last reserve, in five portions:
+//                                                              | deletes | deletes | lease | removals | settings |
+//
+// Below the low-water mark, the level no longer follows the free space. The node instead counts the bytes that it appends to its
+// logs, and allows five portions of them, the "last reserve". Measuring wouldn't work there: a store at its quota, or one whose
+// disk another program has filled, shows no free space at all, but can still write into its preallocated segments and the space
+// of its reserve file. A threshold would either refuse every delete there, or allow deletes until a write fails.
+//
+// Each of the lower levels has its own portion, so that a flood of deletes, lease renewals or removals of streams can't use up
+// the space for the change of the retention that would end the shortage.
 import type { Millis } from '../../core/ids.js';
 import { sizeOf } from '../../state/retention-advice.js';
 import { RESERVED_BYTES_MAX, RESERVED_SHARE, SHORT_BYTES_MAX, SHORT_SHARE } from '../limits.js';
@@ -15,31 +33,40 @@ const WARNING_SHARE = 0.8;
 const NEGLIGIBLE_SHARE = 0.01;
 const NAMED_GROUPS_MAX = 3;
 /** How often idle groups are asked to trim while space is short. */
-const REVIEW_MS = 1000;
+const RECLAIM_MS = 1000;
 /** The logs of all groups are measured at most this often. */
 const MEASURED_MS = 100;
 
-/** With less than this share of the reserve free, a process only writes a few more portions. */
-const LOW_SHARE = 3 / 4;
-/** Moves of streams' values can use the reserve down to this share without counting as spent, because the trims after them give it back. */
+/** The low-water mark, as a share of the reserve. With less free space, writes count against the last reserve. */
+const LOW_WATER_SHARE = 3 / 4;
+/**
+ * Moves of streams' values can borrow from the reserve until only this share of it is free. They don't count against the last
+ * reserve, because the trim after each move returns the space.
+ */
 const LENT_DOWN_TO_SHARE = 1 / 4;
 /** See `pageBytesMax`. That's 16 KB in a store of 64 MB. */
 const SHORT_PAGE_SHARE = 1 / 4096;
+/** One portion of the last reserve, as a share of the whole reserve. */
 const PORTION_SHARE = 1 / 16;
 const PORTION_BYTES_MAX = 4 * MEGABYTE;
 /** What an entry costs in a store besides its value, at most. */
 const ENTRY_BYTES = 512;
-/** With ENTRY_BYTES, a log counts as at most this many times its size on disk. */
+/** Entries counted with ENTRY_BYTES add up to at most this many times their size on disk. */
 const LOG_FACTOR = 2;
 
 /**
- * What a store still has room for. Each level includes those below it: changes of the retention, of members and of groups; removals
- * of streams and moves of their values; the lease; commands that don't add to the state; and all others.
+ * The levels of space. A store at one level also accepts the commands of all lower levels:
+ *
+ * - `all`: commands that add to the state
+ * - `deletes`: commands that don't, such as deletes, renewals of locks, and timers
+ * - `lease`: the master's lease
+ * - `removals`: deletions from streams, and moves of their values
+ * - `settings`: changes of the retention and of members, and removals of groups
  */
 export const ROOM = { none: 0, settings: 1, removals: 2, lease: 3, deletes: 4, all: 5 };
 export type Room = number;
-/** Where the levels end, in portions, from `deletes` down to `settings`. */
-const ENDS = [2, 3, 4, 5] as const;
+/** How many portions of the last reserve are spent when `deletes`, `lease`, `removals` and `settings` end. */
+const LEVEL_ENDS = [2, 3, 4, 5] as const;
 
 type CapacityStore = Pick<LogStore, 'kind' | 'space'>;
 
@@ -79,15 +106,15 @@ export class StoreCapacity {
   /** Each group, with an upper bound for the size of its next checkpoint. */
   readonly #users = new Map<StoreUser, number>();
   #checkpointBytes = 0;
-  /**
-   * How much the logs have grown since the reserve ran low. It's counted, not read from the store, which can have more than it shows:
-   * a file in reserve, and segments that are prepared. So deletes also work after another program has taken all free space.
-   */
+  /** How much of the last reserve is spent. The first entry that is written above the low-water mark resets it. */
   #spentBytes = 0;
-  /** The part of that for moves that came while this store had nothing to lend. Their proposer only waits for its own trims. */
+  /**
+   * The part of `#spentBytes` for moves that arrived while this store had nothing left to lend. That happens because their
+   * proposer only waits for its own trims, and not for this node's.
+   */
   #overdrawnBytes = 0;
   #lastMeasured: Measured | null = null;
-  #review: Timer | null = null;
+  #reclaimTimer: Timer | null = null;
 
   constructor(store: CapacityStore, clock: Pick<Clock, 'after' | 'now'>) {
     this.#store = store;
@@ -104,20 +131,23 @@ export class StoreCapacity {
     this.reserve(user, 0);
     this.#users.delete(user);
     this.#lastMeasured = null;
-    if (this.#users.size === 0) this.#review?.cancel();
+    if (this.#users.size === 0) this.#reclaimTimer?.cancel();
   }
 
-  /** Called when a group has written or refused something. If space is short, all groups give some back until it no longer is. */
+  /**
+   * Called when a group has written or refused something. While space is short, asks all groups to free some, once per
+   * RECLAIM_MS.
+   */
   consider(): void {
-    if (this.#review !== null || this.#users.size === 0 || !this.isShort) return;
-    this.#review = this.#clock.after(REVIEW_MS, () => {
+    if (this.#reclaimTimer !== null || this.#users.size === 0 || !this.isShort) return;
+    this.#reclaimTimer = this.#clock.after(RECLAIM_MS, () => {
       for (const user of this.#users.keys()) user.giveBack();
-      this.#review = null;
+      this.#reclaimTimer = null;
       this.consider();
     });
   }
 
-  /** Free space in bytes, without the reserved part. */
+  /** Free space in bytes, minus the reserve and the next checkpoints. Negative once those are being used. */
   get free(): number {
     return this.#freeIn(this.#store.space);
   }
@@ -126,30 +156,32 @@ export class StoreCapacity {
     return free - reservedOf(total) - CHECKPOINT_FACTOR * this.#checkpointBytes;
   }
 
-  /** If true, the logs give back space. */
+  /** Whether space is short, so that logs are shortened beyond their retention: see `logBytesMax`. */
   get isShort(): boolean {
-    return this.#missing > 0;
+    return this.#shortfall > 0;
   }
 
   /** Returns whether the store could take this much more without being short of space. */
   hasSpare(bytes: number): boolean {
-    return this.#missing + bytes <= 0;
+    return this.#shortfall + bytes <= 0;
   }
 
-  get #missing(): number {
+  /** How many bytes must be freed until space is no longer short. Zero or negative if it isn't. */
+  get #shortfall(): number {
     const { space } = this.#store;
     return Math.min(space.total * SHORT_SHARE, SHORT_BYTES_MAX) - this.#freeIn(space);
   }
 
   /**
-   * Returns how many bytes of its log a group has space for. The groups give back what's missing in proportion to their sizes, and
-   * their copies of kept values only count when nothing else is left in any of them.
+   * Returns the size in bytes to which a group's log should shrink, or Infinity. The groups share the shortfall in proportion to
+   * their sizes. They first give up the parts without kept values, and kept values only count once no group has such a part left.
    *
-   * The last part of all logs stays, because the store reuses the files of so little, so deleting it would free nothing. The
-   * exception is a small store that is full: after restarts, a few entries can keep several files there that are much larger.
+   * All logs together can keep as much as the reserve, because the store would reuse the files of so little data, so deleting it
+   * would free nothing. The exception is a small store that is full: after restarts, a few entries can keep several files there
+   * that are much larger.
    */
   logBytesMax(user: StoreUser): number {
-    const missing = this.#missing;
+    const missing = this.#shortfall;
     if (missing <= 0) return Number.POSITIVE_INFINITY;
     const { space } = this.#store;
     const reserved = reservedOf(space.total);
@@ -189,19 +221,23 @@ export class StoreCapacity {
     return this.free > 2 * bytes;
   }
 
-  /** Returns which kinds of commands still fit after `bytes` more are written. */
+  /** Returns the level that the store would have after `bytes` more are written. */
   roomFor(bytes: number): Room {
     if (this.hasRoomFor(bytes)) return ROOM.all;
     this.#repayMoves();
-    const above = this.#aboveLow;
-    // Whatever was trimmed since doesn't count.
+    const above = this.#aboveLowWater;
+    // Above the low-water mark, the distance to it is a credit. Below it, the size of the logs caps the count, because entries
+    // that were trimmed since no longer take space.
     const spent = above > 0 ? -above : Math.min(this.#spentBytes, LOG_FACTOR * this.#measured.logBytes);
-    return ENDS.filter((end) => spent + bytes < end * this.#portionBytes).length;
+    return LEVEL_ENDS.filter((end) => spent + bytes < end * this.#portionBytes).length;
   }
 
-  /** Called with what an earlier process had spent. Only deletes and renewals stay refused, so a restart never leaves the operator stuck. */
+  /**
+   * Called at startup with what the previous process had spent. At most the portions for deletes carry over, so a restart makes
+   * no new room for deletes, but always lets the operator change the retention.
+   */
   continueFrom(spentBytes: number): void {
-    this.#spentBytes = Math.max(this.#spentBytes, Math.min(spentBytes, ENDS[0] * this.#portionBytes));
+    this.#spentBytes = Math.max(this.#spentBytes, Math.min(spentBytes, LEVEL_ENDS[0] * this.#portionBytes));
   }
 
   get spentBytes(): number {
@@ -231,43 +267,49 @@ export class StoreCapacity {
     return own === Infinity || [...this.#users.keys()].every(({ heldSinceMs }) => heldSinceMs >= own);
   }
 
-  /** Called for each entry of any group. `isMove`: it has a page of streams, and little else. */
+  /**
+   * Counts a new entry of any group against the last reserve. `isMove`: the entry has a page of streams' values, and little else.
+   */
   wrote(valueBytes: number, isMove = false): void {
     this.#repayMoves();
-    if (this.#aboveLow > 0) {
+    if (this.#aboveLowWater > 0) {
       this.#spentBytes = 0;
       return;
     }
     if (isMove && this.canLend(0)) return;
     const portion = this.#portionBytes;
     const spent = this.#spentBytes;
-    // The first value was admitted before the shortage. Later ones can be under way before their proposer knows the level here, so a
-    // large one only uses up the present level, and never the last.
-    const end = portion * (ENDS.find((each) => spent < each * portion) ?? 0);
+    // A large value must not use up the portions of the levels below. The first one under the low-water mark was admitted while
+    // there was space, so only its overhead counts. Later ones can be in flight before their proposer learns this node's level,
+    // so each uses up at most the present level. In the last level, only the overhead counts again.
+    const end = portion * (LEVEL_ENDS.find((each) => spent < each * portion) ?? 0);
     const next = spent === 0 || end === this.lastReserveBytes ? spent : spent + valueBytes;
     this.#spentBytes = Math.max(spent, Math.min(next + ENTRY_BYTES, end));
     if (isMove) this.#overdrawnBytes += this.#spentBytes - spent;
   }
 
-  /** Without this, a node that trims later than the proposer would refuse the rest of the round, and stay full forever. */
+  /**
+   * Takes moves off the count once trims have freed their space. Otherwise a node that trims later than the proposer would refuse
+   * the rest of the round, and stay full forever.
+   */
   #repayMoves(): void {
     if (this.#overdrawnBytes === 0 || !this.canLend(0)) return;
     this.#spentBytes -= this.#overdrawnBytes;
     this.#overdrawnBytes = 0;
   }
 
-  /** How much a process writes after the reserve has run low. */
+  /** The size of the last reserve in bytes. */
   get lastReserveBytes(): number {
-    return ENDS[3] * this.#portionBytes;
+    return LEVEL_ENDS[3] * this.#portionBytes;
   }
 
   get #portionBytes(): number {
     return Math.min(reservedOf(this.#store.space.total) * PORTION_SHARE, PORTION_BYTES_MAX);
   }
 
-  get #aboveLow(): number {
+  get #aboveLowWater(): number {
     const { total, free } = this.#store.space;
-    return free - LOW_SHARE * reservedOf(total);
+    return free - LOW_WATER_SHARE * reservedOf(total);
   }
 
   get #isNearlyFull(): boolean {
@@ -288,38 +330,39 @@ export class StoreCapacity {
     if (this.free <= 0) return this.explain(group);
     if (this.#measured.keptBytes >= NEGLIGIBLE_SHARE * total) {
       const percent = Math.floor(100 * (1 - free / total));
-      return `the store is nearly full (${percent} %): only ${this.#left} are left, and kept values aren't deleted to make space; ${this.remedies(group)}`;
+      return `the store is nearly full (${percent} %): only ${this.#freeText} are left, and kept values aren't deleted to make space; ${this.remedies(group)}`;
     }
     if (!isShort) return null;
-    return `the store is nearly full: only ${this.#left} are left, so old changes of keys, locks and other state are deleted early; ${this.#moreSpace}`;
+    return `the store is nearly full: only ${this.#freeText} are left, so old changes of keys, locks and other state are deleted early; ${this.#addSpaceAdvice}`;
   }
 
   /** Says what the store still has room for, and what helps. */
   explain(group?: string): string {
     const room = this.roomFor(0);
     if (room >= ROOM.deletes)
-      return `the store is full: only ${this.#left} are left, for operations that free space; ${this.remedies(group)}`;
+      return `the store is full: only ${this.#freeText} are left, for operations that free space; ${this.remedies(group)}`;
     if (room === ROOM.none)
-      return `the store is full, and has used up its last reserve; ${this.#moreSpace}, or restart this node and shorten the retention`;
+      return `the store is full, and has used up its last reserve; ${this.#addSpaceAdvice}, or restart this node and shorten the retention`;
     const accepted = `changes of the retention and of members, and removals of groups${room >= ROOM.removals ? ' and streams' : ''}`;
     return `the store is full, and its last reserve is only for ${accepted}; ${this.remedies(group, 'remove a group')}`;
   }
 
+  /** Returns advice on how to free space. Streams are only named if they belong to the group `asking`. */
   remedies(asking: string | undefined, removal = 'delete data'): string {
     const { largest } = this.#measured;
     const [first] = largest;
-    if (first === undefined) return `${removal}, or ${this.#moreSpace}`;
+    if (first === undefined) return `${removal}, or ${this.#addSpaceAdvice}`;
     const sizes = largest.map(({ group, keptBytes }) => `group ${group} keeps ${sizeOf(keptBytes)}`).join(', ');
-    return `${removal}, ${this.#moreSpace}, or shorten the retention (${sizes}): ${first.advice(first.group === asking)}`;
+    return `${removal}, ${this.#addSpaceAdvice}, or shorten the retention (${sizes}): ${first.advice(first.group === asking)}`;
   }
 
-  get #left(): string {
+  get #freeText(): string {
     const { total, free } = this.#store.space;
     const [left, all] = [free, total].map((bytes) => Math.max(0, Math.floor(bytes / MEGABYTE)));
     return `${left} of ${all} MB`;
   }
 
-  get #moreSpace(): string {
+  get #addSpaceAdvice(): string {
     return this.#store.kind === 'redis' ? 'raise maxmemory (CONFIG SET maxmemory, and in redis.conf)' : 'add space';
   }
 }
