@@ -119,7 +119,7 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'replaced servers count each other as copies',
     {
       'only-staying-voters-confirm': instead(
-        'const all = current.members.map(({ id }) => id); this.#ask(all, stop); const reports = this.#reportsSince(stop, all);',
+        'const all = current.members.map(({ id }) => id); this.#requestWithBackoff(all, stop); const reports = this.#reportsSince(stop, all);',
       ),
     },
     'test/engine/last-copy.test.ts',

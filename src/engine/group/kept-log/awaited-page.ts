@@ -1,5 +1,6 @@
-// A peer announces each large page of entries with an empty `teach`. Until the page has arrived, this node doesn't ask other peers for
-// it, because their copies would only make a slow link slower.
+// A peer announces each large page of entries with an empty `teach` (catch-up.ts). On a slow link, the page can take longer than
+// the replica waits before it asks another peer, whose copy would only make the link slower. So while an announced page is in
+// flight, this class keeps telling the replica to wait.
 import type { NodeId } from '../../../core/ids.js';
 import { ASK_MS } from '../../../core/limits.js';
 import type { Teach } from '../../../core/message.js';
@@ -22,6 +23,9 @@ export class AwaitedPage {
     return this.#awaited !== null;
   }
 
+  /**
+   * Called for each `teach`. It ends the wait for its sender, and starts one if it's an announcement from a peer that is ahead.
+   */
   heard(from: NodeId, { open, entries }: Teach): void {
     const { clock, loop } = this.#group;
     this.end(from);
@@ -38,7 +42,10 @@ export class AwaitedPage {
     wait();
   }
 
-  /** Called when the link has ended, or the ping that follows a page has arrived. Without a peer, ends any wait. */
+  /**
+   * Ends the wait for this peer, by default any wait. Called when its link has closed, or its ping has arrived. The sender pings
+   * after each large page, so a page that hasn't arrived by then was dropped.
+   */
   end(peer = this.#awaited?.from): void {
     if (this.#awaited?.from !== peer) return;
     this.#awaited?.timer.cancel();

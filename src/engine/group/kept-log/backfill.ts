@@ -1,15 +1,16 @@
-// Copies the parts of the kept log that this node lacks from the other members, while the node already votes (decision 79).
+// Copies the parts of the kept log that this node lacks from the other members, while the node already votes.
+// docs/internals/returning-node.md explains why it votes first.
 //
-// It works backward from the beginning of the node's log, so the stored log stays one range: a restart continues where it begins, and a
-// source that trims needs to keep nothing for the copy. Each step does one of three things:
+// It works backward from the beginning of the node's log, so the stored log stays one range: a restart continues where it begins,
+// and a source that trims needs to keep nothing for the copy. Each step does one of three things:
 //
 // - It joins a detached range that ends where the log begins, without copying it.
 // - It stores the page of entries before the log, if their checksums lead to the log's first entry.
-// - It passes a hole, but only after every member has answered that it lacks those instances. A member that doesn't answer might have
-//   them, so the copy then waits, and the node reports that it's unfinished. If silence made a hole, a link that breaks for a second would
-//   turn the rest of the copy into one, and the node would call itself complete.
+// - It passes a hole, but only after every member has answered that it lacks those instances. A member that doesn't answer might
+//   have them, so the copy then waits, and the node reports that it's unfinished. If silence made a hole, a link that breaks for
+//   a second would turn the rest of the copy into one, and the node would call itself complete.
 //
-// Once the log goes back far enough, it keeps asking for its holes and damaged records, less and less often.
+// Once the log goes back far enough, the backfill keeps asking for holes and damaged records, less and less often.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
@@ -31,11 +32,17 @@ interface Uses
   readonly keptLog: KeptLog;
   readonly progress: ProgressReports;
   readonly storedLog: StoredLog;
-  /** Called after each attempt. What it stored may have expired in the meantime, or it may have learned that older instances have. */
+  /**
+   * Called after each attempt, because the copied entries might have expired during it, or a peer might have reported that older
+   * ones have.
+   */
   considerTrim(): void;
 }
 
-/** Pause after an attempt that copied nothing. Doubles up to the maximum, which is longer if only holes are left, or a member is down. */
+/**
+ * Pause after an attempt that copied nothing. It doubles up to RETRY_MS_MAX, or up to WAITING_RETRY_MS_MAX if only holes are left
+ * or the copy waits for a member that is down.
+ */
 const RETRY_MS = 100;
 const RETRY_MS_MAX = 2000;
 const WAITING_RETRY_MS_MAX = 60_000;
@@ -43,12 +50,12 @@ const WAITING_RETRY_MS_MAX = 60_000;
 export class Backfill {
   readonly #group: Uses;
   #isCopying = false;
-  /** Whether the last attempt found neither the next instance nor a hole. */
+  /** Whether no member sent the next instance in the last attempt, but not all of them have confirmed that they lack it. */
   #isBlocked = false;
   /** The version of the members at the last call of `consider`. */
   #membersVersion: InstanceId = -1;
   #pauseMs = RETRY_MS;
-  /** Set during a pause. */
+  /** Ends the current pause early. Null outside a pause. */
   #endPause: (() => void) | null = null;
   #isClosed = false;
 
@@ -61,7 +68,7 @@ export class Backfill {
     this.#endPause?.();
   }
 
-  /** The members that are down, if the copy waits for their answer because no other one can read the next instance. */
+  /** The members that are down while the copy is blocked. It waits for them, because they might have the next instance. */
   get awaited(): readonly NodeId[] {
     const { tracker } = this.#group;
     return this.#isBlocked ? tracker.current.members.flatMap(({ id }) => (tracker.isLive(id) ? [] : id)) : [];
@@ -69,20 +76,23 @@ export class Backfill {
 
   /** Called when a checkpoint was installed, so that the log now begins after it. */
   installed(): void {
-    this.#forgetUncopied();
+    this.#forgetExpired();
     this.retry();
   }
 
-  /** Gives up the instances that had already expired. Otherwise, raising the retention would make this node look for them again. */
-  #forgetUncopied(): void {
+  /**
+   * Gives up the instances that the copy leaves out because they have expired. Otherwise, raising the retention would make this
+   * node look for them again.
+   */
+  #forgetExpired(): void {
     const { keptLog } = this.#group;
     keptLog.forgetBelow(keptLog.firstKept);
   }
 
-  /** Begins to copy what this node lacks. Called after each applied entry. */
+  /** Starts the copy if this node lacks something and no copy is running. Called after each applied entry. */
   consider(): void {
     const { loop, tracker } = this.#group;
-    // While the group loads, its state isn't far enough to tell what's missing.
+    // While the group loads, its state is too old to tell which instances are still kept.
     if (loop.replica === null) return;
     const { version } = tracker.current;
     // The member that the copy waits for may have been removed, or the missing part may have expired.
@@ -105,7 +115,10 @@ export class Backfill {
     return this.#isClosed || (keptLog.isComplete && keptLog.unreadable.length === 0);
   }
 
-  /** If the store failed during the installation of a checkpoint, its log ends before the one in memory begins. */
+  /**
+   * Whether copied entries can be stored now. If the store failed during the installation of a checkpoint, the stored log ends
+   * before the one in memory begins, and the entries wouldn't connect to it.
+   */
   get #mayWrite(): boolean {
     const { health, logCache, loop } = this.#group;
     return !this.#isClosed && (loop.replica?.open ?? -1) >= logCache.logStart && !health.isCorrupt;
@@ -118,7 +131,7 @@ export class Backfill {
       return 'isLost' in found ? [] : found;
     }, clock);
     while (!this.#isDone) {
-      this.#report();
+      this.#reportProgress();
       const hasAdvanced = await this.#advance(source).catch((error: unknown) => {
         if (error instanceof InvariantBroken) fatal(error);
         if (!this.#isClosed) trace({ name: 'fetch-failed', level: 'warn', fields: { reason: String(error) } });
@@ -129,14 +142,14 @@ export class Backfill {
       else if (!this.#isDone) await this.#pause();
     }
     this.#isCopying = false;
-    if (!this.#isClosed) this.#report();
+    if (!this.#isClosed) this.#reportProgress();
   }
 
   #pause(): Promise<void> {
     const ms = this.#pauseMs;
     const isWaiting = this.#group.keptLog.isComplete || this.awaited.length > 0;
     this.#pauseMs = Math.min(2 * ms, isWaiting ? WAITING_RETRY_MS_MAX : RETRY_MS_MAX);
-    this.#report();
+    this.#reportProgress();
     return new Promise((resolve) => {
       const timer = this.#group.clock.after(ms, () => this.#endPause?.());
       this.#endPause = () => {
@@ -147,7 +160,8 @@ export class Backfill {
     });
   }
 
-  #report(): void {
+  /** Tells the peers how many bytes this node still has to copy, which their member lists show. */
+  #reportProgress(): void {
     const { clock, keptLog, progress, self, tracker } = this.#group;
     const { missingBytes } = keptLog;
     if (missingBytes === 0 && tracker.missingBytesAt(self) === 0) return;
@@ -155,13 +169,16 @@ export class Backfill {
     progress.advanced(clock.now());
   }
 
-  /** Returns false if the next attempt should wait. */
+  /**
+   * Takes one step: extends the log backward if possible, and otherwise repairs its unreadable ranges. Returns false if it made
+   * no progress.
+   */
   async #advance(source: ReadAhead): Promise<boolean> {
     const { keptLog } = this.#group;
     if (!this.#mayWrite) return false;
     if (!keptLog.isComplete && ((await this.#joinDetached()) || (await this.#extend(source)))) {
       this.#isBlocked = false;
-      if (keptLog.isComplete) this.#forgetUncopied();
+      if (keptLog.isComplete) this.#forgetExpired();
       return true;
     }
     let hasFilled = false;
@@ -177,9 +194,9 @@ export class Backfill {
     const range = rangeAt(storedLog.detached, end - 1);
     if (range === undefined) return false;
     const { entries, lacks } = await storedLog.holding(end - 1, 1);
-    await this.#mustLeadTo(end, entries);
-    // A store finds the end of its log by its newest record, and has none if nothing was chosen since the checkpoint. Without writing the
-    // range's last readable entry again, it would take the joined log for empty.
+    await this.#verifyChain(end, entries);
+    // Write the range's last readable entry again. A store finds the end of its log by its newest record, and if nothing was
+    // chosen since the checkpoint, it has none, so it would consider the joined log empty.
     const last = lacks !== null && lacks.first > range.first ? await storedLog.read(lacks.first - 1, 1, 1) : entries;
     return this.#mayWrite && storedLog.extend({ first: range.first, end }, last, [], cuts);
   }
@@ -193,11 +210,12 @@ export class Backfill {
     if (!capacity.hasSpare(keptLog.missingBytes) || end > logCache.lastChosen + 1) return false;
     const page = [...(await source.before(keptLog.firstToCopy, logStart))];
     const holes = page.length === 0 && keptLog.firstToCopy < logStart ? await this.#holeBefore(logStart) : [];
-    // A node that lost its checkpoint has learned older entries again. The store ignored them, because they came before its log.
+    // A node that lost its checkpoint has relearned entries from before its stored log. The store ignored those writes, so
+    // they're only in memory, and must be written with this page.
     if (end > logStart) page.push(...(await logCache.read(logStart, end - logStart, Number.POSITIVE_INFINITY)));
     const first = holes[0]?.first ?? page[0]?.instance;
     if (first === undefined) return false;
-    await this.#mustLeadTo(end, page);
+    await this.#verifyChain(end, page);
     return this.#mayWrite && storedLog.extend({ first, end }, page, holes, cuts);
   }
 
@@ -212,11 +230,12 @@ export class Backfill {
   /** Stores what any member has of this unreadable range. Returns whether there was anything. */
   async #fill(range: InstanceRange, source: ReadAhead): Promise<boolean> {
     const { capacity, keptLog, storedLog } = this.#group;
-    // This finds the damaged neighbours of a damaged record.
+    // `holding` also tries the neighbors of a damaged record, so that a whole run of them is repaired at once.
     const { lacks } = await storedLog.holding(range.first, 1);
     const first = Math.max(keptLog.firstKept, Math.min(range.first, lacks?.first ?? range.first));
     let hasFilled = false;
-    // A store that is short of space is repaired, too, because its copy may be needed.
+    // Unlike an extension, a repair also runs on a store that is short of space, because other members might be relying on its
+    // copy.
     for (
       let { end } = range;
       end > first && this.#mayWrite && capacity.hasRoomFor(keptLog.bytesOf([{ first, end }]));
@@ -227,9 +246,9 @@ export class Backfill {
         end = Math.min(found.first, end - 1);
         continue;
       }
-      await this.#mustLeadTo(end, found);
+      await this.#verifyChain(end, found);
       end -= found.length;
-      // The disk may have returned them in the meantime.
+      // Skip the write if the disk has returned the damaged records in the meantime.
       if (!this.#mayWrite || !found.some(({ instance }) => rangeAt(storedLog.unreadable, instance))) continue;
       await storedLog.fill(found);
       hasFilled = true;
@@ -237,8 +256,11 @@ export class Backfill {
     return hasFilled;
   }
 
-  /** Throws unless the checksums show that these are the entries before `end`. Before a hole, they only have to fit each other. */
-  async #mustLeadTo(end: InstanceId, page: readonly Entry[]): Promise<void> {
+  /**
+   * Throws unless the checksums prove that these are the entries right before `end`. If `end` is unreadable, there's nothing to
+   * link them to, so they only have to form a chain among themselves.
+   */
+  async #verifyChain(end: InstanceId, page: readonly Entry[]): Promise<void> {
     const { replica } = this.#group.loop;
     const last = page.at(-1);
     if (last === undefined) return;

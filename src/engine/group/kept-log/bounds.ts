@@ -1,9 +1,10 @@
 // The bounds of a group's log on one node: from where it can be read, and up to where it may be deleted. Both follow from the
-// inputs of one function, `logBounds`. trimmer.ts carries out the deletions, and no other part of a running group deletes a record.
+// inputs of one function, `logBounds`. trimmer.ts carries out the deletions, and no other part of a running group deletes a
+// record.
 //
-// A checkpoint has the state, but not the values of `log` and of streams, or the commands of users' machines. Those only exist in the
-// log, so the log is users' data, and a node can't simply delete what its checkpoint covers. Here is a node that was down for a while,
-// has installed a checkpoint, and is now copying the instances that it missed:
+// A checkpoint has the state, but not the values of `log` and of streams, or the commands of users' machines. Those only exist in
+// the log, so the log is users' data, and a node can't simply delete what its checkpoint covers. Here is a node that was down for
+// a while, has installed a checkpoint, and is now copying the instances that it missed:
 //
 //     forgottenBefore   firstKept = firstRetained   firstValue                                        applied
 //            |                      |                    |                                               |
@@ -14,26 +15,28 @@
 //                                   |              |                             |         |
 //                     trimBefore = evictBefore   an undecided vote           logStart  firstNeeded
 //
-// On a nearly full disk, `trimBefore` can move up to `firstValue`, and `evictBefore` up to `firstNeeded`. `forgottenBefore` follows the
-// trims. It also moves when a copy ends, or finds that the other members have given up its oldest instances.
+// On a nearly full disk, `trimBefore` can move up to `firstValue`, and `evictBefore` up to `firstNeeded`. `forgottenBefore`
+// follows the trims. It also moves when a copy ends, or finds that the other members have given up its oldest instances.
 //
-// Nodes don't agree on these positions, because freeing space would then need a commit, which a full disk can prevent. Each node computes
-// its own from the replicated retention, so they differ a little, and a reader may find a few expired instances on one node only.
+// Nodes don't agree on these positions, because freeing space would then need a commit, which a full disk can prevent. Each node
+// computes its own from the replicated retention, so they differ a little, and a reader may find a few expired instances on one
+// node only.
 //
 // The invariants, and what goes wrong without them:
 //
-// 1. forgottenBefore <= firstKept <= firstValue. Readers are never told that a kept value was trimmed, whether or not this node has it,
-//    because the node can fetch it from another member. Nor are they given an instance whose outcomes the node has forgotten, because a
-//    refused command would then look as if it had been applied.
-// 2. forgottenBefore <= firstRetained <= firstValue. A longer retention doesn't bring back what has expired, because some nodes have
-//    deleted it, and the others would wait forever to copy it.
+// 1. forgottenBefore <= firstKept <= firstValue. Readers are never told that a kept value was trimmed, whether or not this node
+//    has it, because the node can fetch it from another member. Nor are they given an instance whose outcomes the node has
+//    forgotten, because a refused command would then look as if it had been applied.
+// 2. forgottenBefore <= firstRetained <= firstValue. A longer retention doesn't bring back what has expired, because some nodes
+//    have deleted it, and the others would wait forever to copy it.
 // 3. trimBefore <= firstValue. A node never deletes a kept value on its own authority, however full its disk is.
 // 4. trimBefore <= evictBefore <= firstNeeded. Even a full node keeps the log after the checkpoint that it would restart from.
-// 5. trimBefore <= firstOriginal. Records whose values of streams were moved have expired, but until the node has the pages, they may be the
-//    last copy (archive/originals.ts). So they can only be evicted, like kept values, and only if they leave no space for the pages.
+// 5. trimBefore <= firstOriginal. Records whose values of streams were moved have expired, but until the node has the pages, they
+//    may be the last copy (archive/originals.ts). So they can only be evicted, like kept values, and only if they leave no space
+//    for the pages.
 //
-// `forgottenBefore` is a part of the state and of its checkpoints, so it must never pass values that the same state expects in the log,
-// unless they have expired. KeptLog.loaded explains how a restart could break that.
+// `forgottenBefore` is a part of the state and of its checkpoints, so it must never pass values that the same state expects in
+// the log, unless they have expired. KeptLog.loaded explains how a restart could break that.
 import type { InstanceId } from '../../../core/ids.js';
 import { invariant } from '../../../core/invariant.js';
 import type { Retention } from '../../../state/system/settings.js';
@@ -45,7 +48,10 @@ export interface LogIndex {
   readonly forgottenBefore: InstanceId;
   /** The first instance after the last restore of a backup, or -1. */
   readonly firstAfterRestore: InstanceId;
-  /** Returns the instance below which this retention keeps nothing, in a log of at most `bytesMax`. It's at least `forgottenBefore`. */
+  /**
+   * Returns the instance below which this retention keeps nothing, in a log of at most `bytesMax`. It's at least
+   * `forgottenBefore`.
+   */
   expiredBefore(retention: Retention, bytesMax?: number): InstanceId;
   /** Returns an instance at or shortly before the first value from `from` on, or Infinity if there is none. */
   nextValue(from: InstanceId): InstanceId;
@@ -57,7 +63,9 @@ export interface LogDemands {
   readonly fallback: InstanceId;
   /** For each running backup and checkpoint transfer, the first instance that it still has to read. */
   readonly holds: readonly InstanceId[];
-  /** Whether the store is nearly full. Holds then don't count, because a slow download must not make the cluster refuse writes. */
+  /**
+   * Whether the store is nearly full. Holds then don't count, because a slow download must not make the cluster refuse writes.
+   */
   readonly isShort: boolean;
   /** The size to which this log must shrink while the store is nearly full, or Infinity. */
   readonly bytesMax: number;
@@ -78,7 +86,9 @@ export interface LogBounds {
   readonly firstNeeded: InstanceId;
   /** The records below this instance can be deleted. */
   readonly trimBefore: InstanceId;
-  /** A nearly full store can delete the records below this instance, too, once a majority of the other voters reports having them. */
+  /**
+   * A nearly full store can delete the records below this instance, too, once a majority of the other voters reports having them.
+   */
   readonly evictBefore: InstanceId;
 }
 
@@ -93,8 +103,8 @@ export const DELETE_NOTHING: LogDemands = {
 };
 
 /**
- * Returns the bounds of a log. `logStart` is the instance from which this node's store has an unbroken log. Throws InvariantBroken if
- * the bounds aren't in order.
+ * Returns the bounds of a log. `logStart` is the instance from which this node's store has an unbroken log. Throws
+ * InvariantBroken if the bounds aren't in order.
  */
 export function logBounds(index: LogIndex, logStart: InstanceId, demands: LogDemands): LogBounds {
   const { retention, forgottenBefore, firstAfterRestore } = index;
@@ -102,8 +112,8 @@ export function logBounds(index: LogIndex, logStart: InstanceId, demands: LogDem
   const firstRetained = isPaused ? forgottenBefore : index.expiredBefore(retention);
   const firstValue = index.nextValue(firstRetained);
 
-  // A group without values doesn't copy its older log, so readers only get what this node has. The exception is the first instance after a
-  // restore, at which readers continue, and which only the restored node has at first.
+  // A group without values doesn't copy its older log, so readers only get what this node has. The exception is the first
+  // instance after a restore, at which readers continue, and which only the restored node has at first.
   const readsElsewhere = firstValue !== Number.POSITIVE_INFINITY || firstAfterRestore >= firstRetained;
   const firstKept = Math.max(forgottenBefore, readsElsewhere ? Math.min(logStart, firstRetained) : logStart);
 

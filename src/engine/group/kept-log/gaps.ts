@@ -1,7 +1,9 @@
-// The two variables that mark instances at which a store has no chosen record, although its log or a detached range includes them.
+// The two variables that mark instances at which a store has no chosen record, although its log or a detached range includes
+// them.
 //
-// A hole is a part of the log that every member lacked, so that a copy or a restore had to pass it. It has no placeholder records,
-// which could be applied by mistake, and the store must not be read there, because it may still have a vote that wasn't chosen.
+// A hole is a part of the log that every member lacked, so that a copy or a restore had to pass it. It has no placeholder
+// records, which could be applied by mistake, and the store must not be read there, because it may still have a vote that wasn't
+// chosen.
 //
 // An undecided vote was the node's newest record when it installed a checkpoint. See stored-log.ts for why it's kept.
 import type { InstanceId } from '../../../core/ids.js';
@@ -30,6 +32,7 @@ function rangesIn(json = '{}'): readonly InstanceRange[] {
   return JSON.parse(json).ranges ?? [];
 }
 
+/** `version` is -1 because no instance sets these variables. At start, a version beyond the log's end is a sign of lost votes. */
 function variableOf(name: string, ranges: readonly InstanceRange[]): VariableWrite {
   return { type: 'variable', name, json: JSON.stringify({ version: -1, ranges }) };
 }

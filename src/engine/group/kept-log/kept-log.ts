@@ -1,14 +1,35 @@
-// Reads the kept log of a group, from this node's store or from any other member. An instance that no member can read is lost, but that's
-// only the answer to one read, and nothing is deleted for it.
+// The kept log is the part of a group's log that the retention keeps, whichever members have it. It's users' data, because no
+// checkpoint has its values. Normally every member stores all of it, but a node can lack a part: it has installed a checkpoint
+// and is still copying, it has evicted values from a full disk, or a record is damaged. This class hides that from readers:
+//
+//     read --> this node's store --> each other member --> a vote that checksums prove --> not found:
+//                     |                      |                          |                    trimmed       it has expired
+//                     +----------------------+--------------------------+--> entries         lost          all members lack it
+//                                                                                            catching-up   it's too early to tell
 //
 // The other files in this folder:
 //
 //   bounds.ts         where the kept log begins, and what may be deleted. Read this first.
-//   stored-log.ts     what this node has, with the marks in gaps.ts
-//   trimmer.ts        deletes its oldest records
-//   copy-tracker.ts   what the other members have
-//   backfill.ts       copies the older entries that this node lacks, with read-ahead.ts and log-fetcher.ts
+//   stored-log.ts     what this node's store has, with the marks in gaps.ts
+//   trimmer.ts        deletes the store's oldest records
+//   copy-tracker.ts   what the other members have on their disks
+//   log-fetcher.ts    sends requests for older entries to other members
+//   backfill.ts       copies the older entries that this node lacks, with read-ahead.ts
 //   catch-up.ts       sends the newest entries to a member that lags, which waits for them in awaited-page.ts
+//
+// In catch-up and backfill, a page is the entries of one message. It has nothing to do with the pages of the archive
+// (../archive/). docs/internals/log.md and docs/internals/returning-node.md show how the parts work together.
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. An instance only counts as lost when every member has answered that it lacks it, and the member list is known to be current.
+//    Otherwise a reader would skip a value that's safe on a member that is down, or on one that this node hasn't heard of yet.
+// 2. A loss is only the answer to one read. No kept value is deleted because of it, and the next read asks again. Otherwise one
+//    bad bit, or a file that's missing for a moment, would cost all older values for good.
+// 3. A vote is only returned as an entry if a checksum proves that it was chosen. Otherwise a reader could get a value that lost.
+// 4. Before instances that streams need count as trimmed or lost, this node catches up with the group. An outdated state doesn't
+//    know that their values were moved into pages, so it would report them as gone, and delete its own copies too early.
+// 5. A node answers other members from its own store only, so requests never go around in a circle.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
@@ -50,6 +71,7 @@ interface Forgotten {
   readonly asOf: InstanceId;
 }
 
+/** Returns what FORGOTTEN_VARIABLE records. Without the variable, nothing has expired. */
 export function forgottenIn(variables: ReadonlyMap<string, string>): Forgotten {
   const { before = 0, asOf = -1 } = JSON.parse(variables.get(FORGOTTEN_VARIABLE) ?? '{}');
   return { before, asOf };
@@ -59,18 +81,19 @@ type ReadBounds = Pick<LogBounds, 'firstKept' | 'firstRetained' | 'firstValue'>;
 
 /** Instances that neither this node nor any member that answered can read. */
 interface Missing extends InstanceRange {
-  /** Whether all members have answered, and they are known to be the current ones. A copy of the log can then skip these instances. */
+  /** Whether all members have answered, and the member list is known to be current. The backfill can then record a hole here. */
   readonly canSkip: boolean;
-  /** Whether this node also knows that their values weren't moved. Only then may a reader be told that they're lost. */
+  /** Like `canSkip`, but this node also knows that the values weren't moved. Only then may a reader be told that they're lost. */
   readonly isLost: boolean;
+  /** Whether a member was unreachable, or didn't reply in time. */
   readonly isAnyDown: boolean;
 }
 
 /** The maximum number of concurrent reads for other nodes. */
-const ANSWERS_MAX = 4 * REQUESTS_MAX;
-/** A warning names this many holes. */
+const ACTIVE_ANSWERS_MAX = 4 * REQUESTS_MAX;
+/** A warning lists at most this many holes. */
 const NAMED_MAX = 5;
-/** No loss is confirmed during a change of members, so a read asks again after each of these pauses. */
+/** While the member list is changing, members don't confirm a loss, so a read asks again after each of these pauses. */
 const RETRY_MS = [20, 100, 500];
 
 export class KeptLog {
@@ -78,9 +101,10 @@ export class KeptLog {
   readonly #index: LogIndex;
   /** The instances that all members lacked when they were last asked. */
   #lost: readonly InstanceRange[] = [];
-  /** What this node had forgotten before it restarted, until its state has reached that point again. See `loaded`. */
+  /** The expiry that the store recorded before a restart, until the state has caught up with it. See `loaded`. */
   #deferred: Forgotten | null = null;
-  #answers = 0;
+  /** Number of requests from other nodes that are being answered. */
+  #activeAnswers = 0;
   #cached: { end: LogMark; logStart: InstanceId; forgottenBefore: InstanceId; bounds: ReadBounds } | null = null;
 
   constructor(group: Uses) {
@@ -93,7 +117,10 @@ export class KeptLog {
     return logBounds(this.#index, this.#group.logCache.logStart, demands);
   }
 
-  /** The bounds that don't depend on checkpoints, holds or space. They're cached, because each follower needs them for each commit. */
+  /**
+   * The bounds that don't depend on checkpoints, holds or space. They're cached, because each follower needs them for each
+   * commit.
+   */
   get bounds(): ReadBounds {
     const { logCache, replicated } = this.#group;
     const { logStart } = logCache;
@@ -129,19 +156,22 @@ export class KeptLog {
     return unreadable.length === 0 ? unreadable : clipRanges(unreadable, { first: this.firstKept, end: END_OF_LOG });
   }
 
-  /** Size of the log on this node from the first kept value on. */
+  /** Bytes of disk space that the log on this node takes from the first kept value on. */
   get keptBytes(): number {
     return this.storedBytesFrom(this.bounds.firstValue);
   }
 
-  /** Returns the size of the log on this node from this instance on, including its detached parts. */
+  /** Returns the bytes of disk space that the log on this node takes from this instance on, including its detached ranges. */
   storedBytesFrom(first: InstanceId): number {
     const { logCache, replicated, storedLog } = this.#group;
     const stored = [...storedLog.detached, { first: logCache.logStart, end: END_OF_LOG }];
     return replicated.metadata.marks.bytesIn(clipRanges(stored, { first, end: END_OF_LOG }), 'diskBytes');
   }
 
-  /** About how much of the kept log this node still has to copy. */
+  /**
+   * Estimated bytes of the kept log that this node still has to copy, not counting lost instances. At least 1 until the log is
+   * complete.
+   */
   get missingBytes(): number {
     const { logCache, storedLog } = this.#group;
     const older = without([{ first: this.firstKept, end: logCache.logStart }], storedLog.detached);
@@ -149,18 +179,19 @@ export class KeptLog {
     return this.isComplete ? bytes : Math.max(1, bytes);
   }
 
-  /** Estimates the size of a copy of these parts of the log. */
+  /** Estimates how many bytes a copy of these parts of the log has to transfer. */
   bytesOf(ranges: readonly InstanceRange[]): number {
     return this.#group.replicated.metadata.marks.bytesIn(ranges, 'bytes');
   }
 
   /** A warning that names the lost instances, or null if there are none or they would have expired by now. */
   get loss(): string | null {
-    const lost = this.#amongValues(this.#lost);
+    const lost = this.#fromFirstValue(this.#lost);
     return lost.length === 0 ? null : `values-lost: ${this.#describeLoss(lost)}`;
   }
 
-  #amongValues(ranges: readonly InstanceRange[]): readonly InstanceRange[] {
+  /** Returns the parts of these ranges from the first kept value on. A loss before that costs no value. */
+  #fromFirstValue(ranges: readonly InstanceRange[]): readonly InstanceRange[] {
     return ranges.length === 0 ? ranges : clipRanges(ranges, { first: this.bounds.firstValue, end: END_OF_LOG });
   }
 
@@ -178,19 +209,19 @@ export class KeptLog {
   /**
    * Called at start, before the log is applied.
    *
-   * A node trims the values of streams after it has applied their move. But it can restart with the trim and without the move, because
-   * its disk only has a vote for the move, or a damaged record of it:
+   * A node trims the values of streams after it has applied their move. But it can restart with the trim and without the move,
+   * because its disk only has a vote for the move, or a damaged record of it:
    *
    *                     firstOfStreams           before                     applied   asOf
    *                           |                     |                          |       |
    *       --------------------+---v----v------v-----[======= the store ========+==== move?
    *
-   * If that state said that the log below `before` had expired, the values (v) would seem to be gone for good. A reader from `earliest`
-   * would skip them without noticing, and a peer that installs a checkpoint of this state would delete its own copies.
+   * If that state said that the log below `before` had expired, the values (v) would seem to be gone for good. A reader from
+   * `earliest` would skip them without noticing, and a peer that installs a checkpoint of this state would delete its own copies.
    *
-   * So the part that streams need is only forgotten again when the state has reached `asOf`. Until then it's a part of the kept log that
-   * this node lacks, like after an install. A read asks the other members for it, and learns the move that way (`#knowsMovesBefore`).
-   * But the node doesn't copy it, because that would put erased values back on its disk.
+   * So the part that streams need is only forgotten again when the state has reached `asOf`. Until then it's a part of the kept
+   * log that this node lacks, like after an install. A read asks the other members for it, and learns the move that way
+   * (`#knowsMovesBefore`). But the node doesn't copy it, because that would put erased values back on its disk.
    */
   loaded(variables: ReadonlyMap<string, string>): void {
     const { logCache } = this.#group;
@@ -199,7 +230,7 @@ export class KeptLog {
     this.applied();
   }
 
-  /** Called after each applied entry. */
+  /** Called after each applied entry. Advances the expiry that `loaded` has deferred, as far as the state allows. */
   applied(): void {
     if (this.#deferred === null) return;
     const { replicated } = this.#group;
@@ -214,12 +245,18 @@ export class KeptLog {
     this.#deferred = null;
   }
 
-  /** The first instance that streams might need. `keepStreams` can have been turned on in a part of the log that isn't applied here yet. */
+  /**
+   * The first instance that streams might need. `keepStreams` can have been turned on in a part of the log that isn't applied
+   * here yet.
+   */
   get #firstOfStreams(): InstanceId {
     return this.#group.replicated.firstOfStreams({ keepStreams: true });
   }
 
-  /** Must only be called if the log below `before` has expired, or contains no value that must be kept. */
+  /**
+   * Gives up the log below `before` for good, without deleting any record. The variable is written with a later flush. Must only
+   * be called if that part has expired, or contains no value that must be kept.
+   */
   forgetBelow(before: InstanceId): void {
     const { loop, replicated } = this.#group;
     replicated.metadata.forgetBelow(before);
@@ -227,12 +264,12 @@ export class KeptLog {
   }
 
   /**
-   * Resolves when this node's disk says that the log before `firstKept` has expired. Otherwise, after a crash, the node might copy those
-   * entries back from a member that still has them.
+   * Resolves when this node's disk says that the log before `firstKept` has expired. Otherwise, after a crash, the node might
+   * copy those entries back from a member that still has them.
    *
-   * This also proves that the trims so far are on disk, which the ranges in memory don't, because they change before the store does.
-   * After a failed trim, the store refuses writes until it is reopened. A write that was queued during that time would succeed on the
-   * reopened store, which still has the entries, so a suspended group is refused here.
+   * This also proves that the trims so far are on disk, which the ranges in memory don't, because they change before the store
+   * does. After a failed trim, the store refuses writes until it is reopened. A write that was queued during that time would
+   * succeed on the reopened store, which still has the entries, so a suspended group is refused here.
    */
   async forgetDurably(): Promise<void> {
     const { loop } = this.#group;
@@ -241,7 +278,7 @@ export class KeptLog {
     await loop.writeDurably(this.forgottenVariable);
   }
 
-  /** The write that stores how far the log has expired by now. */
+  /** The write that records how far the log has expired at this moment. */
   get forgottenVariable(): VariableWrite {
     return { type: 'variable', name: FORGOTTEN_VARIABLE, json: JSON.stringify(this.#forgotten) };
   }
@@ -251,8 +288,10 @@ export class KeptLog {
   }
 
   /**
-   * Like LogCache.read, from `firstKept` on. The entries end before a hole. Throws InstanceLost, or catching-up while a member that
-   * doesn't answer might have the instance.
+   * Returns up to `limit` consecutive entries from `from` on, and none after `bytesMax` bytes of values. The entries end before a
+   * hole. Returns nothing if `from` was trimmed or isn't chosen yet.
+   *
+   * Throws InstanceLost if no member can read `from`, and catching-up while a member that hasn't answered might have it.
    */
   async read(from: InstanceId, limit: number, bytesMax: number): Promise<readonly Entry[]> {
     const { foundElsewhere, logCache, logFetcher, replicated, storedLog } = this.#group;
@@ -268,7 +307,7 @@ export class KeptLog {
       return found;
     }
     if (logFetcher.isClosed) throw new PaxmeshError('catching-up', 'this node no longer hosts the group; try again');
-    // It was trimmed in the meantime.
+    // The instance was trimmed during the search, or the search found that it has expired on another member.
     if (from < this.firstKept) return [];
     const range = { first: from, end: found.end };
     if (found.isLost) throw new InstanceLost(range, this.#idsOf(range));
@@ -279,16 +318,20 @@ export class KeptLog {
     throw new PaxmeshError('catching-up', `${lack}; ${advice}`);
   }
 
-  /** Returns at least one chosen entry from `from` on, or else the instances around it that can't be read. */
+  /**
+   * Returns at least one chosen entry from `from` on, or else the range around `from` that can't be read. Unlike `read`, this
+   * searches only once, and doesn't throw for a missing instance.
+   */
   async find(from: InstanceId, limit: number, bytesMax: number): Promise<readonly Entry[] | Missing> {
     // If the store has failed, the other members are asked before the error is thrown.
-    const own = await this.#group.storedLog.read(from, limit, bytesMax).catch(unlessBroken([]));
+    const own = await this.#group.storedLog.read(from, limit, bytesMax).catch(onStoreFailure([]));
     const found = own.length > 0 ? own : await this.#search(from, Math.min(limit, TEACH_ENTRIES_MAX));
-    if ('isLost' in found) this.#missed(found);
+    if ('isLost' in found) this.#recordLoss(found);
     else if (this.#lost.length > 0) this.#lost = without(this.#lost, rangesOf(found));
     return found;
   }
 
+  /** Asks the other members for the entries from `from` on, one member at a time. If none has them, works out why. */
   async #search(from: InstanceId, limit: number): Promise<readonly Entry[] | Missing> {
     const { logCache, logFetcher, storedLog } = this.#group;
     const { membersSince } = logFetcher;
@@ -305,10 +348,12 @@ export class KeptLog {
       votes.push(...reply.votes.filter(({ instance }) => instance === from));
       forgottenBefore = Math.max(forgottenBefore, reply.forgottenBefore);
     }
+    // This node is a member, too, and the backfill might have stored the entries during the requests.
     const own = await storedLog.holding(from, limit);
     if (own.entries.length > 0) return own.entries;
     const chosen = await this.#chosenAmong([...votes, ...own.votes]);
     if (chosen !== null && chosen.length > 0) return chosen;
+    // Each answer is a range around `from`. Only their intersection is missing everywhere.
     const all = [own.lacks ?? { first: from, end: from + 1 }, ...lacking.values()];
     const [first, end] = [Math.max(...all.map(({ first }) => first)), Math.min(...all.map(({ end }) => end))];
     const haveAllAnswered = own.lacks !== null && logFetcher.members.every((id) => lacking.has(id));
@@ -317,33 +362,41 @@ export class KeptLog {
     // Before the instances up to `goneEnd` count as trimmed or lost, this node must know whether their values were moved.
     const goneEnd = isNowhere ? end : Math.min(end, forgottenBefore, logCache.logStart);
     const isKnown = goneEnd <= Math.max(first, this.firstKept) || (await this.#knowsMovesBefore(goneEnd));
-    // Instances count as trimmed instead of lost if they have expired on another member. So do those before the first value, because a
-    // member that leaves only waits for its values to be copied. All older ones go with them, even if this node still has some: it only
-    // keeps those because the retention was raised after they had expired.
+    // Instances count as trimmed instead of lost if they have expired on another member. So do missing instances before the first
+    // value: a member that leaves only waits until its values are copied, so it can take older changes of keys with it.
+    //
+    // Everything older is given up with them, even if this node still has some of it. Such records are only retained because the
+    // retention was raised after they had expired elsewhere.
     const expiredBefore = Math.max(forgottenBefore, isNowhere ? this.bounds.firstValue : 0);
     const trimmedEnd = Math.min(end, expiredBefore, logCache.logStart);
     const isTrimmed = Math.max(first, this.firstKept) < trimmedEnd;
     if (isTrimmed && isKnown) this.forgetBelow(trimmedEnd);
-    // A copy may pass a hole without a majority, because that deletes nothing, and the hole is filled if the entries turn up. It may not
-    // pass what another member has trimmed, or it would record a hole where it should learn a move.
+    // The backfill may pass a hole even if no majority is there to confirm this node's state (`isKnown`), because that deletes
+    // nothing, and the hole is filled if the entries turn up. But it must not pass instances that another member has trimmed, or
+    // it would record a hole where the values were merely moved.
     const canSkip = isNowhere && (isKnown || !isTrimmed);
     return { first: Math.max(first, this.firstKept), end, canSkip, isLost: canSkip && isKnown, isAnyDown };
   }
 
   /**
-   * Returns whether this node's state is recent enough to decide about a part of the log that other members no longer have. If streams
-   * need that part, their values have probably been moved or deleted since, and this node must apply that first. Otherwise it would
-   * delete its older records without knowing that it lacks the pages that replace them. Or it would report the values as lost, because
-   * after a crash, no member might remember why it has trimmed them.
+   * Returns whether this node's state is recent enough to decide about the log below `end`, which other members no longer have.
+   * If the state says that streams need that part, this waits until the node has applied everything that was chosen so far, and
+   * returns false if that isn't possible.
+   *
+   * The others have probably trimmed that part because its values were moved or deleted. Until this node has applied that, it
+   * would delete its older records without knowing that it lacks the pages that replace them. Or it would report the values as
+   * lost, because after a crash, no member might remember why it has trimmed them.
    */
   async #knowsMovesBefore(end: InstanceId): Promise<boolean> {
     return end <= this.#firstOfStreams || (await this.#group.barrier().catch(nullIfRefused)) !== null;
   }
 
   /**
-   * Returns the one among these votes for an instance that was chosen, if any, or null if that can't be told yet. Each entry's checksum
-   * covers all earlier values, so only the chosen value leads to the checksum of the next entry, or of a checkpoint that ends with it.
-   * The next entry can be a vote itself, which is proved in the same way.
+   * Takes votes for one instance, and returns the one that was chosen. Returns an empty list if none of them was, or if the proof
+   * is lost, and null if it's too early to tell.
+   *
+   * Each entry's checksum covers all earlier values, so only the chosen value leads to the checksum of the next entry, or of a
+   * checkpoint that ends with it. The next entry can be a vote itself, which is proved in the same way.
    */
   async #chosenAmong(votes: readonly Entry[]): Promise<readonly Entry[] | null> {
     const { logCache, loop } = this.#group;
@@ -357,29 +410,36 @@ export class KeptLog {
     return votes.filter((vote) => isChain([vote, ...next])).slice(0, 1);
   }
 
-  #missed({ first, end, isLost }: Missing): void {
+  /** Remembers a confirmed loss for the status, and logs the part of it that is new. */
+  #recordLoss({ first, end, isLost }: Missing): void {
     if (!isLost || first >= end || this.#group.logFetcher.isClosed) return;
-    const news = this.#amongValues(without([{ first, end }], this.#lost));
+    const newlyLost = this.#fromFirstValue(without([{ first, end }], this.#lost));
     this.#lost = clipRanges(unionOf(this.#lost, [{ first, end }]), { first: this.firstKept, end: END_OF_LOG });
-    if (news.length > 0)
-      this.#group.trace({ name: 'values-lost', level: 'error', fields: { detail: this.#describeLoss(news) } });
+    if (newlyLost.length > 0)
+      this.#group.trace({ name: 'values-lost', level: 'error', fields: { detail: this.#describeLoss(newlyLost) } });
   }
 
-  /** Only reads the store of this node, so that requests never go around in a circle. */
+  /**
+   * Answers a peer's `log-request` from this node's own store. A node that is overloaded, corrupt or without its store doesn't
+   * reply.
+   */
   async asked(peer: NodeId, { id, from, limit, membersSince }: LogRequest): Promise<void> {
     const { health, logFetcher, loop, storedLog } = this.#group;
-    if (this.#answers >= ANSWERS_MAX || loop.replica === null || health.isCorrupt) return;
-    this.#answers++;
-    const holding = await storedLog.holding(from, limit).catch(unlessBroken(UNKNOWN));
-    const movedChecksum = holding.lacks === null ? null : await this.#movedChecksum(from).catch(unlessBroken(null));
-    this.#answers--;
-    // A peer with an outdated membership must not get a confirmation, or it would report a loss without asking the new members.
+    if (this.#activeAnswers >= ACTIVE_ANSWERS_MAX || loop.replica === null || health.isCorrupt) return;
+    this.#activeAnswers++;
+    const holding = await storedLog.holding(from, limit).catch(onStoreFailure(UNKNOWN));
+    const movedChecksum = holding.lacks === null ? null : await this.#movedChecksum(from).catch(onStoreFailure(null));
+    this.#activeAnswers--;
+    // If the peer's member list might be outdated, don't confirm that instances are lacking. It would report them as lost without
+    // having asked the new members.
     const lacks = logFetcher.areUnchangedSince(membersSince) ? holding.lacks : null;
     const { forgottenBefore } = this.#index;
     loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore, movedChecksum });
   }
 
-  /** Returns the checksum of an instance from the page that has its values of streams, or null if this store has no such page. */
+  /**
+   * Returns the checksum that the archive has recorded for a moved instance, or null if this store has no page with its values.
+   */
   async #movedChecksum(instance: InstanceId): Promise<number | null> {
     const { replicated, storedLog } = this.#group;
     const { skipped } = replicated.metadata;
@@ -393,13 +453,17 @@ export class KeptLog {
   }
 
   /**
-   * Finds out whether this node's open vote was chosen, before it installs a checkpoint of `through`. After a restart, the last value that
-   * a follower has applied is such a vote (stored-log.ts). If its values of streams were moved since, the next instance is trimmed
-   * everywhere and can't prove it. A recovery from this node would then lose them, until it has copied their page.
+   * Asks the other members whether this node's open vote was chosen. Called before it installs a checkpoint that ends at
+   * `through`.
+   *
+   * After a restart, the last value that a follower has applied looks like an open vote (stored-log.ts). Usually the next
+   * instance can prove it later. But if its values of streams were moved while this node was away, the others have trimmed the
+   * next instance, and only the checksum in their page is left as proof. If those members were lost before this node has copied
+   * the page, a recovery from this node would have to leave the unproved values out.
    */
   async proveOpenVote(through: InstanceId): Promise<void> {
     const { logFetcher, storedLog } = this.#group;
-    const vote = await storedLog.readOpenVote().catch(unlessBroken(undefined));
+    const vote = await storedLog.readOpenVote().catch(onStoreFailure(undefined));
     if (vote === undefined || vote.instance > through || streamValuesIn(vote.value.bytes).length === 0) return;
     for (const peer of logFetcher.members) {
       const reply = await logFetcher.ask(peer, vote.instance, 1);
@@ -410,7 +474,7 @@ export class KeptLog {
   }
 }
 
-/** The state replaces its metadata when it installs a checkpoint, so nothing is read in advance. */
+/** Uses getters, because the state replaces its metadata when it installs a checkpoint. */
 function indexOf(state: ReplicatedState): LogIndex {
   return {
     get retention() {
@@ -427,8 +491,8 @@ function indexOf(state: ReplicatedState): LogIndex {
   };
 }
 
-/** Returns a handler that turns a failure of the store into this result. */
-function unlessBroken<T>(result: T): (error: unknown) => T {
+/** Returns an error handler that turns a failure of the store into this result, but rethrows a broken invariant. */
+function onStoreFailure<T>(result: T): (error: unknown) => T {
   return (error) => {
     if (error instanceof InvariantBroken) throw error;
     return result;

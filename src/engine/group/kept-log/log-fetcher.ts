@@ -1,4 +1,5 @@
-// Fetches parts of the log from other members, and knows when their answers are those of all current members.
+// Sends `log-request`s to other members, and matches their replies. It also tells whether this node's member list is current,
+// which decides whether "no member has it" can be trusted (kept-log.ts).
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { BLOCK_MS_MAX } from '../../limits.js';
 import type { LogReply } from '../../messages.js';
@@ -9,31 +10,31 @@ import type { Pings } from '../slow-links/pings.js';
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'firstNumber' | 'loop' | 'self' | 'tracker'> & { readonly pings: Pings };
 
-/** Requests that wait for a reply at the same time. */
+/** Maximum number of requests in flight. */
 export const REQUESTS_MAX = 32;
-/** A request for entries waits this many times as long as the last ones took, and twice as long after each one without a reply. */
-const PATIENCE_FACTOR = 4;
-const PATIENCE_MS_MIN = 1000;
+/** The timeout is this many times as long as the last reply with entries took. It doubles after a request has timed out. */
+const TIMEOUT_FACTOR = 4;
+const TIMEOUT_MS_MIN = 1000;
 
 export class LogFetcher {
   readonly #group: Uses;
   readonly #requests = new Map<number, { readonly peer: NodeId; readonly end: (reply: LogReply | null) => void }>();
-  #number: number;
-  #patienceMs: Millis = PATIENCE_MS_MIN;
+  #nextId: number;
+  #timeoutMs: Millis = TIMEOUT_MS_MIN;
   /** The peer that most recently sent entries. */
-  #source: NodeId | null = null;
+  #lastSource: NodeId | null = null;
   #isClosed = false;
 
   constructor(group: Uses) {
     this.#group = group;
-    this.#number = group.firstNumber;
+    this.#nextId = group.firstNumber;
   }
 
-  /** The other members, the most promising one first. */
+  /** The other members, beginning with the one that last sent entries. */
   get members(): readonly NodeId[] {
     const { self, tracker } = this.#group;
     const ids = tracker.current.members.map(({ id }) => id).filter((id) => id !== self);
-    return [...ids.filter((id) => id === this.#source), ...ids.filter((id) => id !== this.#source)];
+    return [...ids.filter((id) => id === this.#lastSource), ...ids.filter((id) => id !== this.#lastSource)];
   }
 
   /** The instance after the last change of members that this node has applied. */
@@ -41,33 +42,43 @@ export class LogFetcher {
     return this.#group.tracker.current.version + 1;
   }
 
-  /** Returns false if the log of this node changes the members from this instance on, or if a part that it has lost might. */
+  /**
+   * Returns whether this node's log shows that the members haven't changed at `instance` or later. Returns false while the store
+   * is away, or while the node relearns a lost part of its log, because that part might have a change.
+   */
   areUnchangedSince(instance: InstanceId): boolean {
     const { replica } = this.#group.loop;
     return replica !== null && replica.open >= this.#group.tracker.formerOpen && replica.membership.version < instance;
   }
 
   /**
-   * Whether the members would know of a later change, which a voter with a new disk has forgotten. If most have new disks, the group
-   * must be recovered, so the word of the remaining voters counts unless some node has a longer log.
+   * Whether the connected members would know if the member list had changed. That normally takes a quorum of voters with their
+   * original stores, because a voter with a new disk has forgotten any change.
+   *
+   * If most voters have lost their disks, there's no quorum until the group is recovered. The remaining voters are then trusted,
+   * unless some node claims to have a longer log.
    */
   get wouldKnowOfChange(): boolean {
     const { loop, tracker } = this.#group;
     return tracker.hasQuorum() || (tracker.liveVoters().length > 0 && loop.replica?.missing === 0);
   }
 
-  /** Returns null if the peer is down, or has not replied in time although its link is free. */
+  /**
+   * Asks a peer for up to `limit` entries from `from` on. Returns null if the peer is down, its reply is invalid or doesn't come,
+   * too many requests are in flight, or the group is closed.
+   */
   async ask(peer: NodeId, from: InstanceId, limit: number): Promise<LogReply | null> {
     const { clock, loop, pings, tracker } = this.#group;
-    const hasTurn = () => this.#requests.size < REQUESTS_MAX;
-    if (!hasTurn()) await poll(clock, hasTurn, clock.now() + this.#patienceMs);
-    if (this.#isClosed || !hasTurn() || !tracker.isLive(peer)) return null;
-    const id = this.#number++;
+    const hasFreeSlot = () => this.#requests.size < REQUESTS_MAX;
+    if (!hasFreeSlot()) await poll(clock, hasFreeSlot, clock.now() + this.#timeoutMs);
+    if (this.#isClosed || !hasFreeSlot() || !tracker.isLive(peer)) return null;
+    const id = this.#nextId++;
     const askedAt = clock.now();
     const reply = await new Promise<LogReply | null>((end) => {
-      const timer = clock.after(this.#patienceMs, () => {
-        this.#patienceMs = Math.min(2 * (clock.now() - askedAt), BLOCK_MS_MAX);
-        // The reply may be on its way.
+      const timer = clock.after(this.#timeoutMs, () => {
+        this.#timeoutMs = Math.min(2 * (clock.now() - askedAt), BLOCK_MS_MAX);
+        // The link might only be slow. It keeps messages in order, so a reply that was already sent arrives before the answer to
+        // a ping.
         void pings.roundTrip(peer).then(() => end(null));
       });
       this.#requests.set(id, {
@@ -81,8 +92,8 @@ export class LogFetcher {
     });
     this.#requests.delete(id);
     if (reply === null || reply.entries.length === 0) return reply;
-    this.#source = peer;
-    this.#patienceMs = Math.min(Math.max(PATIENCE_FACTOR * (clock.now() - askedAt), PATIENCE_MS_MIN), BLOCK_MS_MAX);
+    this.#lastSource = peer;
+    this.#timeoutMs = Math.min(Math.max(TIMEOUT_FACTOR * (clock.now() - askedAt), TIMEOUT_MS_MIN), BLOCK_MS_MAX);
     const isValid = reply.entries.length <= limit && reply.entries.every(({ instance }, at) => instance === from + at);
     return isValid ? reply : null;
   }

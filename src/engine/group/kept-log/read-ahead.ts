@@ -1,27 +1,32 @@
-// Reads a log backward, with several pages on their way at the same time. A source only reads forward and limits the size of a page,
-// so the size is a guess, and a page that comes back short leaves a gap that is requested next.
+// Reads a log backward, with several requests in flight. A source only reads forward, and limits the bytes in a page, so this
+// class has to guess how many entries fit. A page that comes back short lacks its newest entries, which are requested again
+// before any older page is returned.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import { TEACH_BYTES_MAX, TEACH_ENTRIES_MAX } from '../../../core/limits.js';
 import type { Clock } from '../../ports.js';
 
-/** Pages on their way. With 30 ms for a round trip, these can carry 400 MB a second. */
+/** Maximum number of pages in flight. With a round trip of 30 ms, that is enough for 400 MB per second. */
 const WINDOW_MAX = 16;
 /** Votes use the same link, so the window shrinks when a page takes this much longer than the fastest one. */
 const QUEUED_MS_MAX = 100;
-/** Votes also wait for the flush of what is returned together. */
+/** At most this many pages are returned together, because the caller writes them in one flush, which votes have to wait for. */
 const RETURNED_PAGES_MAX = 4;
-/** A page is planned to be this full, and to have at most this many times the entries of one that has arrived. */
+/**
+ * A request aims at this share of TEACH_BYTES_MAX, and the page size grows to at most GROWTH_MAX times the entries of a page that
+ * has arrived.
+ */
 const PAGE_SHARE = 0.8;
 const GROWTH_MAX = 4;
 
-/** Returns the first of these entries, or none if it can't. */
+/** Returns up to `limit` consecutive entries from `from` on, or none if `from` can't be read. */
 type Fetch = (from: InstanceId, limit: number) => Promise<readonly Entry[]>;
 
 interface Page {
   readonly from: InstanceId;
-  /** Moves back if fewer entries arrive than were requested, but some. */
+  /** The instance after the page. It's lowered if the page arrives with some, but not all, of the requested entries. */
   end: InstanceId;
+  /** Null until the page has arrived. */
   entries: readonly Entry[] | null;
   readonly arrived: Promise<void>;
 }
@@ -33,6 +38,7 @@ export class ReadAhead {
   #pages: Page[] = [];
   #pageSize = 1;
   #window = 1;
+  /** The shortest time that a page has taken, as an estimate for a link without a queue. */
   #fastestMs: Millis = Number.POSITIVE_INFINITY;
 
   constructor(fetch: Fetch, clock: Pick<Clock, 'now'>) {
@@ -44,12 +50,14 @@ export class ReadAhead {
   async before(first: InstanceId, end: InstanceId): Promise<readonly Entry[]> {
     this.#pages = this.#pages.filter((page) => page.end > first && page.end <= end);
     for (;;) {
-      const [page] = this.#request(first, end);
+      const [page] = this.#fillWindow(first, end);
       if (page === undefined) return [];
       await page.arrived.catch((error: unknown) => {
         this.#reset();
         throw error;
       });
+      // The page begins at an unreadable instance. Start over with single entries, so that the readable ones after it are still
+      // returned.
       if (page.entries?.length === 0) {
         this.#reset();
         if (page.from === end - 1) return [];
@@ -63,6 +71,7 @@ export class ReadAhead {
     this.#window = 1;
   }
 
+  /** Removes and returns the entries of the arrived pages that lead up to `end` without a gap, and refills the window. */
   #take(first: InstanceId, end: InstanceId): readonly Entry[] {
     const taken: (readonly Entry[])[] = [];
     let next = end;
@@ -72,24 +81,24 @@ export class ReadAhead {
       next = from;
     }
     this.#pages.splice(0, taken.length);
-    this.#request(first, next);
+    this.#fillWindow(first, next);
     return taken.flat().filter(({ instance }) => instance >= first);
   }
 
   /** Fills the window with the pages that come next, and returns all pages. */
-  #request(first: InstanceId, end: InstanceId): readonly Page[] {
+  #fillWindow(first: InstanceId, end: InstanceId): readonly Page[] {
     const pages = this.#pages;
     for (let index = 0, next = end; index < this.#window && next > first; index++) {
       const older = pages[index];
       const from = Math.max(first, next - this.#pageSize, older?.end ?? first);
-      if (from < next) pages.splice(index, 0, this.#pageOf(from, next));
+      if (from < next) pages.splice(index, 0, this.#requestPage(from, next));
       next = pages[index]?.from ?? first;
     }
     pages.length = Math.min(pages.length, 2 * WINDOW_MAX);
     return pages;
   }
 
-  #pageOf(from: InstanceId, end: InstanceId): Page {
+  #requestPage(from: InstanceId, end: InstanceId): Page {
     const askedAt = this.#clock.now();
     const arrived = this.#fetch(from, end - from).then((entries) => {
       page.entries = entries;
@@ -97,12 +106,13 @@ export class ReadAhead {
       page.end = from + entries.length;
       this.#adapt(entries, this.#clock.now() - askedAt);
     });
-    // An error is thrown when it's this page's turn, which may never come.
+    // `before` throws the error when it reaches this page. If the page is discarded first, the rejection must not go unhandled.
     arrived.catch(() => undefined);
     const page: Page = { from, end, entries: null, arrived };
     return page;
   }
 
+  /** Adjusts the page size to the size of these entries, and the window to the time that they took. */
   #adapt(entries: readonly Entry[], tookMs: Millis): void {
     const bytes = entries.reduce((sum, { value }) => sum + value.bytes.length, 0);
     const fitting = Math.floor((PAGE_SHARE * entries.length * TEACH_BYTES_MAX) / bytes);

@@ -4,24 +4,28 @@
 //                      |                                  |                  |                             |
 //              an undecided vote                       logStart      a damaged record                the open vote
 //
-// The log is one range, which Paxos extends at its end and backfill.ts at its beginning. Installing a checkpoint deletes nothing: the log
-// then begins after the checkpoint, and the former one stays in the store as a detached range, until the backfill reaches it or it expires.
+// The log is one range, which Paxos extends at its end and backfill.ts at its beginning. Installing a checkpoint deletes nothing:
+// the log then begins after the checkpoint, and the former one stays in the store as a detached range, until the backfill reaches
+// it or it expires.
 //
-// That includes the newest record, even if it's only a vote. A follower doesn't write down that a value was chosen, because its next
-// record implies that, so after a restart an acknowledged value looks like any other vote. If the only other voter that stored it has lost
-// its disk, that vote is the last copy. This node can't tell whether it was chosen, so it keeps the record as an undecided vote, never
-// reads it as an entry, and offers it to readers, which can prove it with the checksum of the next instance (kept-log.ts).
+// That includes the newest record, even if it's only a vote. A follower doesn't write down that a value was chosen, because its
+// next record implies that, so after a restart an acknowledged value looks like any other vote. If the only other voter that
+// stored it has lost its disk, that vote is the last copy. This node can't tell whether it was chosen, so it keeps the record as
+// an undecided vote, never reads it as an entry, and offers it to readers, which can prove it with the checksum of the next
+// instance (kept-log.ts).
 //
 // The invariants:
 //
-// 1. The holes and undecided votes in memory are exactly those in the store's variables (gaps.ts), once the current flush has ended. Every
-//    change writes the variable in the same flush as the records, and neither is ever adjusted in memory alone. A mark below the first
-//    stored record is harmless, because whatever brings that instance back either writes it or marks it again.
-// 2. Nothing is written in place of a damaged record but its own value, and each read tries it again, so it's back as soon as the disk
-//    returns it.
+// 1. The holes and undecided votes in memory are exactly those in the store's variables (gaps.ts), once the current flush has
+//    ended. Every change writes the variable in the same flush as the records, and neither is ever adjusted in memory alone. A
+//    mark below the first stored record is harmless, because whatever brings that instance back either writes it or marks it
+//    again.
+// 2. Nothing is written in place of a damaged record but its own value, and each read tries it again, so it's back as soon as the
+//    disk returns it.
 // 3. An instance that's being written is neither read nor reported as lacking, because a reader would take that for its loss.
-// 4. A trim and an extension never overlap in the store, which doesn't order them. A trim waits for a running extension, and no extension
-//    starts during a trim. Otherwise one could undo the other, and the log in memory wouldn't begin where the stored one does.
+// 4. A trim and an extension never overlap in the store, which doesn't order them. A trim waits for a running extension, and no
+//    extension starts during a trim. Otherwise one could undo the other, and the log in memory wouldn't begin where the stored
+//    one does.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
 import { TEACH_BYTES_MAX, TEACH_ENTRIES_MAX } from '../../../core/limits.js';
@@ -43,17 +47,26 @@ type Uses = Pick<GroupComponents, 'id' | 'logCache' | 'loop' | 'recordDamaged' |
 
 type Ranges = readonly InstanceRange[];
 
+/**
+ * What a store has at a requested instance: the entries from there on, or else the range that it lacks and any vote for that
+ * instance.
+ */
 export type Holding = Pick<LogReply, 'entries' | 'lacks' | 'votes'>;
 
 /** The answer of a store that can't tell what it has. */
 export const UNKNOWN: Holding = { entries: [], lacks: null, votes: [] };
 
-/** Records that are tried on each side of a damaged one. A longer run is found in several steps. */
+/**
+ * To measure a run of damaged records, at most this many are read on each side of the first. A longer run takes several requests.
+ */
 const PROBES_MAX = 1000;
 
 export class StoredLog {
   readonly #group: Uses;
-  /** The chosen entries at the last load or installation, oldest first. Only those before `logStart` count as detached. */
+  /**
+   * The ranges of chosen entries as of the last load or installation, oldest first. The parts before `logStart` are the detached
+   * ranges.
+   */
   #chosen: Ranges = [];
   /** The instance of the newest record at the last load, if that was a vote. */
   #loadedVote: InstanceId | null = null;
@@ -67,11 +80,15 @@ export class StoredLog {
   #arriving: Ranges = [];
   /** Records whose last read failed. */
   #damaged: Ranges = [];
-  /** Until this resolves, a detached range may have a vote in place of a chosen entry. */
+  /**
+   * Resolves when the last `detach` is on disk. Until then, the store can still have a vote where the detached range has a chosen
+   * entry that is waiting for its flush.
+   */
   #detaching: Promise<unknown> = Promise.resolve();
+  /** Resolves when the last extension is on disk. */
   #extending: Promise<unknown> = Promise.resolve();
-  /** Trims that haven't reached the store. */
-  #trims = 0;
+  /** Number of trims in progress. */
+  #runningTrims = 0;
   #cuts = 0;
 
   constructor(group: Uses) {
@@ -84,8 +101,9 @@ export class StoredLog {
     this.#undecided = undecidedIn(variables);
     this.#filling = [];
     this.#arriving = [];
-    // The damage might have been one of the variables. Each record that could be a vote then needs proof, and a vote that the log has
-    // passed without proof is in a hole.
+    // Damage that can hide a vote can also have hit one of the two variables, so assume the worst. The newest record of each
+    // detached range might be an undecided vote, and must be proved before it's read. And an undecided vote within the log must
+    // be in a hole, because storing the chosen entry would have removed its mark.
     if (damage.some(({ hidesVote }) => hidesVote)) {
       const newest = detached.map(({ end }) => ({ first: end - 1, end }));
       const passed = clipRanges(this.#undecided, { first: firstKept, end: END_OF_LOG });
@@ -139,7 +157,10 @@ export class StoredLog {
     return Math.max(this.#group.loop.replica?.open ?? 0, this.#chosen.at(-1)?.end ?? 0);
   }
 
-  /** The instance of the newest record, if that's a vote. The replica doesn't know it while the node may not vote. */
+  /**
+   * The instance of the newest record if that's a vote, or else no range. The replica doesn't have the vote while this node may
+   * not vote, so `#loadedVote` counts, too.
+   */
   get #openVote(): Ranges {
     const { replica } = this.#group.loop;
     const first = this.#chosenEnd;
@@ -147,7 +168,10 @@ export class StoredLog {
     return isVote ? [{ first, end: first + 1 }] : [];
   }
 
-  /** Whether the open vote is still the one that was proved, because a late proposer can replace it. */
+  /**
+   * Whether the open vote was proved, and is still the same. A delayed `accept` can replace it with another value after the
+   * proof.
+   */
   get #isVoteProven(): boolean {
     const { replica } = this.#group.loop;
     const proven = this.#provenVote;
@@ -156,7 +180,7 @@ export class StoredLog {
     return vote === null || vote.checksum === proven.checksum;
   }
 
-  /** Where the store must not be read. */
+  /** The instances at which the store must not be read, because it might return a vote that wasn't chosen. */
   get #gaps(): Ranges {
     return this.#filling.length === 0 ? this.#holes : unionOf(this.#holes, this.#filling);
   }
@@ -207,12 +231,16 @@ export class StoredLog {
     return rangeAt(this.detached, from) === undefined ? [] : entriesOf(records, id, from);
   }
 
-  /** Returns the entries from `from` on, or else what this store lacks around it. Throws if the store fails. */
+  /**
+   * Returns the entries from `from` on, or else the range that this store lacks around `from`. Returns neither if it can't tell
+   * yet. Throws if the store fails.
+   */
   async holding(from: InstanceId, limit: number): Promise<Holding> {
     const absent = this.#absentAround(from);
     if (absent !== undefined) return absent === null ? UNKNOWN : this.#lacking(from, absent);
     const entries = await this.read(from, Math.min(limit, TEACH_ENTRIES_MAX), TEACH_BYTES_MAX);
-    // A read is also empty if the beginning of the log has moved in the meantime.
+    // An empty read doesn't prove damage, because a trim or an installation might have moved the beginning of the log during the
+    // read.
     if (entries.length > 0 || rangeAt(this.#damaged, from) === undefined) return { ...UNKNOWN, entries };
     let [first, end] = [from, from + 1];
     while (from - first < PROBES_MAX && first > 0 && (await this.#isDamaged(first - 1))) first--;
@@ -220,7 +248,10 @@ export class StoredLog {
     return { ...UNKNOWN, lacks: { first, end } };
   }
 
-  /** The answer never spans a vote, so that a reader asks for that instance before it takes it for lost. */
+  /**
+   * Returns the answer for an instance in the range `absent`. The reported range never extends over a vote or an arriving entry,
+   * so a reader has to ask for that instance separately, and doesn't count it as lost with its neighbors.
+   */
   async #lacking(from: InstanceId, absent: InstanceRange): Promise<Holding> {
     const { id, store } = this.#group;
     const lacks = rangeAt(without([absent], [...this.#undecided, ...this.#openVote, ...this.#arriving]), from);
@@ -235,7 +266,10 @@ export class StoredLog {
     return (await this.read(instance, 1, 1)).length === 0 && rangeAt(this.#damaged, instance) !== undefined;
   }
 
-  /** Returns undefined if the store should have this instance, and null if it has it, but can't read it yet. */
+  /**
+   * Returns the range of absent instances that includes this one. Returns undefined if the store should have the instance, and
+   * null if it has it or is writing it, but can't read it yet.
+   */
   #absentAround(instance: InstanceId): InstanceRange | null | undefined {
     const { ranges } = this;
     if (rangeAt(this.#filling, instance) !== undefined) return null;
@@ -255,8 +289,8 @@ export class StoredLog {
   }
 
   /**
-   * Makes the log begin at `instance`, and keeps all records. Must be called before the log cache and the replica move there. Resolves
-   * when that is on disk.
+   * Makes the log begin at `instance`, and keeps the former log as a detached range. An open vote that wasn't proved becomes an
+   * undecided vote. Must be called before the log cache and the replica move to `instance`. Resolves when the change is on disk.
    */
   detach(instance: InstanceId): Promise<unknown> {
     const first = this.#group.logCache.storeStart;
@@ -281,22 +315,22 @@ export class StoredLog {
     this.#chosen = clipRanges(this.#chosen, { first: before, end: END_OF_LOG });
     this.#arriving = clipRanges(this.#arriving, { first: before, end: END_OF_LOG });
     this.#cuts++;
-    this.#trims++;
+    this.#runningTrims++;
     try {
       await this.#extending;
       await store.trim(id, before, variable?.());
     } finally {
-      this.#trims--;
+      this.#runningTrims--;
     }
   }
 
   /**
-   * Makes the log begin at `range.first` instead of `range.end`. Each instance in between must be detached, or among the entries or the
-   * holes. Returns false without writing anything if `cuts` has changed, or a trim is running.
+   * Makes the log begin at `range.first` instead of `range.end`. Each instance in between must be detached, or among the entries
+   * or the holes. Returns false without writing anything if `cuts` has changed, or a trim is running.
    */
   async extend(range: InstanceRange, entries: readonly Entry[], holes: Ranges, cuts: number): Promise<boolean> {
     const { logCache } = this.#group;
-    if (cuts !== this.#cuts || this.#trims > 0) return false;
+    if (cuts !== this.#cuts || this.#runningTrims > 0) return false;
     const detaching = this.#detaching;
     this.#arriving = [range];
     const written = this.#write(entries, holes, { type: 'extend', instance: range.first, before: range.end });
@@ -310,12 +344,17 @@ export class StoredLog {
     return true;
   }
 
-  /** Stores entries in place of holes or damaged records. Like `extend`, it must not be called before the last call has settled. */
+  /**
+   * Stores entries in place of holes or damaged records. Like `extend`, it must not be called before the last call has settled.
+   */
   fill(entries: readonly Entry[]): Promise<void> {
     return this.#write(entries, []);
   }
 
-  /** Called with the entries that the replica has learned. It learns those in a hole again if the node has lost its checkpoint. */
+  /**
+   * Called with the entries that the replica has learned, which end any hole or undecided vote at their instances. That happens
+   * when a node has lost its checkpoint, and learns its log again.
+   */
   learned(entries: readonly Entry[]): void {
     if (this.#holes.length + this.#undecided.length === 0) return;
     const learned = rangesOf(entries);
@@ -327,6 +366,7 @@ export class StoredLog {
     this.#flush(this.#mark(holes, undecided)).catch(() => undefined);
   }
 
+  /** Stores entries and new holes in one flush, together with the other writes. */
   async #write(entries: readonly Entry[], holes: Ranges, ...others: StoreWrite[]): Promise<void> {
     const written = rangesOf(entries);
     this.#filling = common(this.#holes, written);

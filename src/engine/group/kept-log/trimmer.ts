@@ -1,6 +1,6 @@
-// Deletes the oldest records of a group's log. This is the only place that does, whether they have expired, were left behind by an
-// installed checkpoint, or must make way on a full disk. bounds.ts says how far it may go. This class decides when, and asks the other
-// members before it evicts values.
+// Deletes the oldest records of a group's log. This is the only place that does, whether they have expired, were left behind by
+// an installed checkpoint, or must make way on a full disk. bounds.ts says how far it may go. This class decides when, and asks
+// the other members before it evicts values.
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import { retentionAdvice } from '../../../state/retention-advice.js';
 import type { InstanceRange } from '../../log-store.js';
@@ -22,20 +22,20 @@ interface Uses extends Pick<GroupComponents, 'capacity' | 'loop' | 'name' | 'rep
   /** See archive/originals.ts. */
   readonly originals: { firstNeeded(): InstanceId; readonly pages: readonly InstanceRange[] };
   readonly storedLog: StoredLog;
-  /** Moves the values of streams if that frees space. */
+  /** Starts a round of moves if that would free space (archive/mover.ts). */
   considerMove(): void;
-  /** A function, because the checkpoints call this class, and are created after it. */
+  /** This is a function, because Checkpoints depends on this class, and is created after it. */
   checkpoints(): CheckpointsOfLog;
 }
 
 export interface CheckpointsOfLog extends Pick<LogDemands, 'fallback'> {
-  /** The checkpoints that peers are fetching. They need the log after them next. */
+  /** The checkpoints that peers are fetching. Each peer needs the log after its checkpoint next. */
   readonly sending: readonly { readonly instance: InstanceId }[];
   /** Takes a checkpoint if one is due, and then calls `Trimmer.consider`. */
   consider(): void;
 }
 
-/** The log is trimmed when a twentieth of what stays is to go, which makes trimming cheap per instance. */
+/** A trim waits until it can delete a twentieth as many instances as remain, so that its cost is spread over many instances. */
 const TRIM_SHARE = 20;
 
 export class Trimmer implements StoreUser {
@@ -43,7 +43,7 @@ export class Trimmer implements StoreUser {
   /** The first instance that each running backup needs. */
   readonly #backups: InstanceId[] = [];
   #isTrimming = false;
-  /** Whether the last call of `consider` found that the store lacks pages. */
+  /** Whether the last call of `consider` found that originals must stay, because the store lacks their pages. */
   #awaitsPages = false;
   #isClosed = false;
 
@@ -65,7 +65,7 @@ export class Trimmer implements StoreUser {
     const logBytes = keptLog.storedBytesFrom(0);
     const isPaused = replicated.settings.retention.trimming === 'paused';
     const keptBytes = isPaused ? logBytes : keptLog.keptBytes;
-    // The advice halves the log of the group, of which this node might only have the newest part.
+    // The advice is a retention that halves the group's log. That frees nothing on a node that only has the newer half.
     const { firstValue } = keptLog.bounds;
     const groupBytes = replicated.metadata.marks.bytesFrom(firstValue, 'diskBytes');
     const canShrink = keptBytes > (isPaused ? 0 : groupBytes / 2);
@@ -74,8 +74,10 @@ export class Trimmer implements StoreUser {
   }
 
   /**
-   * A group with little garbage doesn't count, because it might never be moved. One whose trimming is paused does, because an operator
-   * resumes one after the other.
+   * See StoreUser. On a full store, the group with the oldest such record moves first, and the others wait for it.
+   *
+   * A group with little garbage returns Infinity, because it might never be moved, and the others would wait forever. A group
+   * whose trimming is paused does count, because an operator resumes the groups one at a time, and the first must not run ahead.
    */
   get heldSinceMs(): Millis {
     const { metadata, settings } = this.#group.replicated;
@@ -86,6 +88,7 @@ export class Trimmer implements StoreUser {
     return otherBytes < streamBytes / 2 ? Infinity : (marks.atOrAfter(first).latestMs ?? 0);
   }
 
+  /** Called every second while the store is short of space. */
   giveBack(): void {
     if (this.#group.capacity.free <= 0) this.consider(true);
     this.#group.checkpoints().consider();
@@ -106,7 +109,7 @@ export class Trimmer implements StoreUser {
     });
   }
 
-  /** Trims the log if that's worthwhile. `isUrgent`: even a few instances are worth it. */
+  /** Starts a trim if enough can be deleted, or with `isUrgent`, if anything can. */
   consider(isUrgent = false): void {
     const { capacity, health, keptLog, loop, trace } = this.#group;
     if (this.#isClosed || this.#isTrimming || loop.replica === null || health.isCorrupt) return;
@@ -120,12 +123,16 @@ export class Trimmer implements StoreUser {
     this.#isTrimming = true;
     void this.#trim(before, firstValue).finally(() => {
       this.#isTrimming = false;
-      // Entries applied in the meantime did not start a trim, and the next entry may come late.
+      // Calls during this trim were ignored, and an idle group might not make another for a long time.
       this.consider();
     });
   }
 
-  /** The originals of moved values can only go if the other voters have the pages, and none of those might be missing values. */
+  /**
+   * Returns whether a majority of the other voters has the values below `before`. If this node lacks pages, its originals might
+   * be needed to restore them. Then the other voters must also have all pages, and no page may record a hole or be reported as
+   * unreadable.
+   */
   #mayEvict(before: InstanceId): boolean {
     const { copyTracker, originals, replicated, self, storedLog } = this.#group;
     if (!this.#awaitsPages) return copyTracker.canDoWithout(self, before);
@@ -149,16 +156,19 @@ export class Trimmer implements StoreUser {
     const { first = before, end = before } = storedLog.ranges[0] ?? {};
     // A trim that removes nothing would be followed by the next one forever.
     if (before <= first) return false;
-    // A full store has borrowed the space for the last page (archive/mover.ts).
+    // A full store borrows the space for each page from its reserve (archive/mover.ts), and the next move waits until even a
+    // small trim has paid that back.
     if (capacity.free <= 0 && replicated.features.archive?.range != null) return true;
-    // A detached range can have few instances that fill the disk, and nothing else might expire for a long time.
+    // Delete a whole detached range however few instances it has, because they can be large, and nothing else might expire for a
+    // long time.
     return isUrgent || end <= before || before - first >= (replicated.applied + 1 - before) / TRIM_SHARE;
   }
 
   /**
-   * The store records that the instances have expired in the same write that deletes them. After a crash, the node can restart with an
-   * earlier state, in which the retention still keeps them, and it would report them as lost if nothing explained why they're gone.
-   * The trim must not wait for a flush to record that, because a full disk can refuse every flush until the trim has freed some space.
+   * The store records that the instances have expired in the same write that deletes them. After a crash, the node can restart
+   * with an earlier state, in which the retention still keeps them, and it would report them as lost if nothing explained why
+   * they're gone. The trim must not wait for a flush to record that, because a full disk can refuse every flush until the trim
+   * has freed some space.
    *
    * Evicted values aren't forgotten, so they can still be read through this node, and are copied again when they fit.
    */
