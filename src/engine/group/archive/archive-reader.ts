@@ -22,7 +22,10 @@ export interface ArchivePart {
   readonly next: InstanceId;
 }
 
-/** A read is repeated if its page is moved in the meantime, and again if this node hasn't applied that move yet. */
+/**
+ * A read starts over if its page was moved and trimmed while it ran. If this node hadn't applied that move yet, that takes
+ * another attempt.
+ */
 const ATTEMPTS_MAX = 4;
 /** How long a read of a lost page waits for this node to restore it. */
 const RESTORE_MS_MAX = 2000;
@@ -43,20 +46,22 @@ export class ArchiveReader {
     return this.#archive?.range?.first ?? Infinity;
   }
 
+  /** Returns whether this id is in the range that was moved, whether or not it had a live value. */
   has(id: InstanceId): boolean {
     const range = this.#archive?.range ?? null;
     return range !== null && range.first <= id && id < range.end;
   }
 
   /**
-   * Returns up to `limit` instances from `from` on, all from one page, or null if the archive doesn't have `from`. They end before a
-   * hole. Throws catching-up, instance-lost.
+   * Returns up to `limit` instances from `from` on, all from one page, or null if the archive doesn't have `from`. They end
+   * before a hole. Throws catching-up, instance-lost.
    *
-   * Deleted values are left out, although the page may still have them. Otherwise, a reader would get those parts of a deleted stream
-   * whose pages happen to be older. But a consumer gets the values that were deleted since it began, in the instance `startedAt`.
+   * Deleted values are left out, although the page might still have them. Otherwise a reader would get arbitrary parts of a
+   * deleted stream, depending on which pages were rewritten since. The exception is a consumer, which passes the instance in
+   * which it began as `startedAt`, and still gets the values that were deleted since then.
    */
   async read(from: InstanceId, limit: number, startedAt = Infinity): Promise<ArchivePart | null> {
-    const part = await this.#read(from, (pieces, end) => partOf(pieces, from, limit, end));
+    const part = await this.#readPage(from, (pieces, end) => partOf(pieces, from, limit, end));
     const archive = this.#archive;
     if (part === null || archive === undefined) return null;
     const items = part.items.map((item) => {
@@ -68,10 +73,13 @@ export class ArchiveReader {
 
   /** Like `read`, for the values of one stream, including deleted ones that the page still has. */
   readStream(stream: string, from: InstanceId): Promise<ArchivePart | null> {
-    return this.#read(from, (pieces, end) => partOf(pieces, from, Infinity, end), stream);
+    return this.#readPage(from, (pieces, end) => partOf(pieces, from, Infinity, end), stream);
   }
 
-  /** Returns all values of a stream in the page that has this instance, because the reader of a stream usually needs those next. */
+  /**
+   * Returns all values of a stream in the page that covers `id`, because the reader of a stream usually needs the neighbors next.
+   * Returns null if the archive doesn't have `id`. Throws catching-up, instance-lost.
+   */
   async aroundInstance(stream: string, id: InstanceId): Promise<readonly StreamInstance[] | null> {
     const select = (pieces: Iterable<Piece>): StreamInstance[] | IdRange => {
       const items: StreamInstance[] = [];
@@ -81,7 +89,7 @@ export class ArchiveReader {
       }
       return items;
     };
-    return this.#read(id, select, stream, 0);
+    return this.#readPage(id, select, stream, 0);
   }
 
   /** Returns whether any page has a value with this time or a later one. */
@@ -91,25 +99,26 @@ export class ArchiveReader {
   }
 
   /**
-   * Returns the first moved instance with this time or a later one, or else the end of the archive. Like LogQueries.firstAt, returns 0
-   * if it may have been dropped, and a hole if it may be in that.
+   * Returns the first moved instance with this time (in milliseconds since 1970) or a later one, or else the end of the archive.
+   * Like LogQueries.firstAt, it returns 0 if that instance might have been dropped, and the beginning of a hole if it might be in
+   * the hole.
    */
   async firstAt(wallMs: Millis): Promise<InstanceId> {
     let from: InstanceId | null = null;
     for (const row of this.#archive?.pagesFrom(0) ?? []) {
-      if (row.latestMs >= wallMs) return this.#search(from ?? row.first, wallMs);
+      if (row.latestMs >= wallMs) return this.#searchTime(from ?? row.first, wallMs);
       // The time may be in a hole at the end of an earlier page.
       from = row.hasHoles ? (from ?? row.first) : null;
     }
-    return from === null ? (this.#archive?.range?.end ?? 0) : this.#search(from, wallMs);
+    return from === null ? (this.#archive?.range?.end ?? 0) : this.#searchTime(from, wallMs);
   }
 
-  async #search(from: InstanceId, wallMs: Millis): Promise<InstanceId> {
+  async #searchTime(from: InstanceId, wallMs: Millis): Promise<InstanceId> {
     const [oldest] = this.#archive?.pagesFrom(0) ?? [];
     /** The beginning of the holes since the last instance. */
     let hole: InstanceId | null = null;
     for (let next = from; this.has(next); ) {
-      const page = await this.#read(next, (pieces, end) => ({ pieces, next: end }));
+      const page = await this.#readPage(next, (pieces, end) => ({ pieces, next: end }));
       if (page === null) return 0;
       for (const piece of page.pieces) {
         if (isHole(piece)) hole ??= piece.first;
@@ -122,10 +131,11 @@ export class ArchiveReader {
   }
 
   /**
-   * Passes the pieces of the first page that ends after `id` to `select`, with the id after them. Throws instance-lost if that returns a
-   * hole.
+   * Reads the first page that ends after `id`, and returns what `select` makes of its pieces and of the id after them. Returns
+   * null if the archive doesn't have `id`. If `select` returns a hole, this throws instance-lost, unless this node can restore
+   * the page.
    */
-  async #read<Result extends object>(
+  async #readPage<Result extends object>(
     id: InstanceId,
     select: (pieces: Iterable<Piece>, end: InstanceId) => Result | IdRange,
     stream?: string,
@@ -138,6 +148,8 @@ export class ArchiveReader {
       const mayBeRestored = originals.mayFillHoles;
       const found = row === undefined ? [] : await pieces.ofPage(row, from, stream);
       if (found === null) {
+        // The page was trimmed, so it must have been moved or dropped. If this node's state doesn't show that yet, catch up
+        // first.
         if (this.#pageAfter(id) === row) await barrier();
         continue;
       }
@@ -161,7 +173,7 @@ export class ArchiveReader {
   }
 }
 
-/** Returns the hole at `from`, if there is one. */
+/** Returns up to `limit` instances before the first hole, or the hole itself if `from` is in it. */
 function partOf(pieces: Iterable<Piece>, from: InstanceId, limit: number, end: InstanceId): ArchivePart | IdRange {
   const items: StreamInstance[] = [];
   for (const piece of pieces) {

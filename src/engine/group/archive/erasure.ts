@@ -1,8 +1,8 @@
 // Gets the values of deleted streams out of this node's log, so that compacting its store removes them from the disk.
 //
-// A page only has values that were live when it was written, so every copy of a value comes before its deletion in the log. It's enough to
-// trim the log past the deletion, once the retention's limits have passed that. The background work would get there, too, but only when
-// there's enough other garbage for a round, a checkpoint and a trim.
+// A page only has values that were live when it was written, so every copy of a value comes before its deletion in the log. It's
+// enough to trim the log past the deletion, once the retention's limits have passed that. The background work would get there,
+// too, but only when there's enough other garbage for a round, a checkpoint and a trim.
 import type { InstanceId } from '../../../core/ids.js';
 import { sizeOf } from '../../../state/retention-advice.js';
 import { STREAM } from '../../../state/stream-values.js';
@@ -34,6 +34,7 @@ interface Uses extends Pick<GroupComponents, 'clock' | 'loop' | 'name' | 'replic
 }
 
 const DAY_MS = 24 * 3600 * 1000;
+/** How long a compaction waits for the trim. */
 const TRIM_MS_MAX = 5000;
 
 export class Erasure {
@@ -43,33 +44,44 @@ export class Erasure {
     this.#group = group;
   }
 
-  /** Whether this node's log might have values of streams. Records that weren't applied yet count, and so does a vote at its end. */
+  /**
+   * Whether this node's log might have values of streams. That includes any log with entries that weren't applied yet, or with an
+   * open vote, because the state doesn't know what those contain.
+   */
   get mayHaveValues(): boolean {
     const { loop, replicated } = this.#group;
     const isAllApplied = loop.replica?.acceptor.vote === null && replicated.applied + 1 >= loop.replica.open;
     return this.#hasStreams || !isAllApplied;
   }
 
-  /** Returns what the retention still keeps, or null. Throws if deleted values have to stay although they are beyond its limits. */
+  /**
+   * Moves and trims until the deleted values beyond the retention's limits are out of this node's log. Returns a description of
+   * the deleted values that the retention still keeps, or null if there are none. Throws if deleted values have to stay although
+   * they are beyond the limits.
+   */
   async trimDeleted(): Promise<RemainingValues | null> {
     const { barrier, keptLog, mover, replicated } = this.#group;
-    // A group without streams needs no majority, if this node has applied its whole log.
+    // Catch up first, to learn of all deletions. That needs a majority, so it's skipped if the log certainly has no values of
+    // streams.
     if (this.mayHaveValues) await barrier();
     if (!this.#hasStreams) return null;
     const { features, metadata, settings } = replicated;
     const { marks, skipped } = metadata;
+    // The cut is the last instance in which any stream was deleted or truncated.
     const cutId = features.archive?.lastCutAt ?? -1;
     const cut = cutId < 0 ? -1 : skipped.numberOf(cutId);
     if (settings.retention.trimming === 'running') {
       const [held, limit] = [replicated.firstOfStreams(), marks.expiredBefore(settings.retention)];
-      // Deleted keys shouldn't stay behind an old stream either.
+      // An old live value also holds every later change of keys and other machines in the log, including the values of deleted
+      // keys. So those are a reason for a round, too.
       const others = Object.keys(marks.end.uses).filter((machine) => machine !== STREAM);
       const hasOthers = marks.mayHaveUsed(others, held, limit - 1) && marks.sizesOf(held, limit).otherBytes > 0;
       if (held < limit && (cut >= held || hasOthers)) await mover.moveBefore(skipped.idOf(limit));
       await this.#trim(keptLog.bounds.firstRetained, cut);
     }
-    // Both answers say that the values before the stored log are gone, so the disk has to confirm that.
-    const remaining = cut < this.#firstStored ? null : this.#remaining(cut);
+    // Whether or not values remain, the result tells the operator that everything before the stored log is gone. That must still
+    // be true after a crash, so wait until the trim is on disk.
+    const remaining = cut < this.#firstStored ? null : this.#describeRemaining(cut);
     if (cut >= 0) await keptLog.forgetDurably();
     return remaining;
   }
@@ -82,13 +94,17 @@ export class Erasure {
     return this.#group.storedLog.ranges[0]?.first ?? 0;
   }
 
-  /** Throws if that isn't possible, and any deletion came after the beginning of the log. */
+  /**
+   * Trims the log below `before`, after taking a checkpoint if that is needed. Throws store-unavailable if it can't, unless the
+   * log already begins after `cut`.
+   */
   async #trim(before: InstanceId, cut: InstanceId): Promise<void> {
     const { checkpoints, clock, replicated, trimmer } = this.#group;
     const needsCheckpoint = this.#firstStored < before && checkpoints.fallback + 1 < before;
     if (needsCheckpoint && replicated.machineWithoutSnapshot === null) await checkpoints.take({ timeoutMs: Infinity });
     const isTrimmed = () => this.#firstStored >= before || cut < this.#firstStored;
-    // There's no point in waiting for something that only an operator can change, and many groups may have the same machine.
+    // Fail immediately if only an operator can allow the trim. Many groups can have the same machine, and their timeouts would
+    // add up.
     const needsOperator = replicated.machineWithoutSnapshot !== null || checkpoints.fallbackReason !== null;
     const isBlocked = () => needsOperator && checkpoints.fallback < Math.min(cut, before - 1);
     const hasEnded = () => {
@@ -98,11 +114,11 @@ export class Erasure {
     // A transfer of a checkpoint still holds the log for a while after its last block.
     const waitMs = TRIM_MS_MAX + (checkpoints.sending.length > 0 ? TRANSFER_SILENCE_MS_MAX : 0);
     if ((await poll(clock, hasEnded, clock.now() + waitMs)) && isTrimmed()) return;
-    throw new PaxmeshError('store-unavailable', this.#obstacleTo(before));
+    throw new PaxmeshError('store-unavailable', this.#explainFailure(before));
   }
 
   /** Says why the log could not be trimmed up to `before`, and what to do. */
-  #obstacleTo(before: InstanceId): string {
+  #explainFailure(before: InstanceId): string {
     const { checkpoints, loop, replicated } = this.#group;
     const machine = replicated.machineWithoutSnapshot;
     if (machine !== null) return `machine ${machine} does not support snapshots, so the group keeps its whole log`;
@@ -113,7 +129,8 @@ export class Erasure {
     return `this node is still copying the log, or a backup or another node is reading it; ${advice}`;
   }
 
-  #remaining(cut: InstanceId): RemainingValues {
+  /** Describes the deleted values that are still kept, and estimates when the retention's limits will have passed `cut`. */
+  #describeRemaining(cut: InstanceId): RemainingValues {
     const { name: group, replicated } = this.#group;
     const { marks, skipped } = replicated.metadata;
     const { keepBytes, keepDays, keepInstances, trimming } = replicated.settings.retention;

@@ -1,7 +1,8 @@
-// Fills the next page, from the log or from older pages. It only reads, and all positions are ids.
+// Builds the next move: fills a page with live values from the log or from older pages. It only reads, and all positions are ids.
 //
-// A move that was built on an outdated state is refused when it's run. That also makes it safe to record a hole where the log turns out to
-// be trimmed: either another move came first, or those values had expired while `keepStreams` was off.
+// Where the log turns out to be trimmed, the page records a hole. That's safe, because there are only two causes. Either another
+// move came first, and then this one is refused for its outdated basis. Or the values expired while `keepStreams` was off, and
+// are really gone. The first page of an archive needs an extra check (`#fromLog`).
 import type { InstanceId } from '../../../core/ids.js';
 import { type IdRange, isHole, type Piece, packPage, packPiece, rangeOf } from '../../../state/format/stream-page.js';
 import {
@@ -25,15 +26,19 @@ interface Uses extends Pick<GroupComponents, 'budget' | 'capacity' | 'replicated
 }
 
 export interface BuiltMove extends Move {
+  /** The id after the range that the page covers. */
   readonly end: InstanceId;
-  /** About how much of the log it lets the nodes trim. */
+  /** Estimated bytes of log that the nodes can trim after this move. */
   readonly freedBytes: number;
 }
 
-/** A move passes at most about this much of the log, or this many pages, so that a full store gets space back before the page is full. */
+/**
+ * A move covers at most about this much of the log, or this many old pages, even if its own page isn't full by then. A full store
+ * gets space back sooner that way.
+ */
 const STEP_BYTES = 4 * 1024 * 1024;
 const STEP_PAGES = 64;
-/** A move names at most about this many streams that lose values. */
+/** A move lists the streams whose dead values it drops. It ends early when that list has about this length. */
 const DROPPED_MAX = 1000;
 
 export class MoveBuilder {
@@ -45,12 +50,15 @@ export class MoveBuilder {
     this.#pageBytes = pageBytes;
   }
 
-  /** Returns the move that begins with whatever holds the log, for a round that releases it up to `end`. Throws catching-up. */
+  /**
+   * Returns the next move of a round that releases the log below `end`. It begins with whichever comes first in the log: the
+   * oldest page, or the first value that wasn't moved. Throws catching-up.
+   */
   async next(archive: StreamArchive, end: InstanceId): Promise<BuiltMove> {
     const { oldestPage, range } = archive;
     if (oldestPage === undefined || range === null || oldestPage.instance >= range.end)
       return this.#fromLog(archive, end);
-    // The following pages are added if this round would move them anyway. That merges the small ones.
+    // Include the pages with the following ranges if this round would move them anyway, so that small pages are merged.
     const rows: PageRow[] = [];
     for (const row of archive.pagesFrom(oldestPage.first)) {
       if (row.instance >= end || rows.length >= STEP_PAGES) break;
@@ -73,8 +81,8 @@ export class MoveBuilder {
   }
 
   /**
-   * Returns how much a round that releases the log up to `end` would write, and what share of the instances with values of streams
-   * only has dead ones. This reads as much as the round does.
+   * Does a dry run of a round that releases the log below `end`, and reads as much as the round would. Returns the bytes that it
+   * would write, and the share of the instances with values of streams in which all of them are dead.
    */
   async measure(archive: StreamArchive, end: InstanceId): Promise<{ written: number; deadShare: number }> {
     const rows = [...archive.pagesFrom(0)].filter(({ instance }) => instance < end);
@@ -97,9 +105,10 @@ export class MoveBuilder {
 
   async #fromPages(archive: StreamArchive, rows: readonly PageRow[]): Promise<BuiltMove> {
     const range = { first: archive.endBefore(rows[0]?.first ?? 0), end: rows.at(-1)?.end ?? 0 };
-    return { ...(await this.#fill(archive, range, this.#ofPages(rows))), freedBytes: 0 };
+    return { ...(await this.#fillPage(archive, range, this.#ofPages(rows))), freedBytes: 0 };
   }
 
+  /** Yields the pieces of these pages, with their holes filled from this node's own store where possible. */
   async *#ofPages(rows: readonly PageRow[]): AsyncGenerator<Piece, void> {
     const { budget, originals, pieces } = this.#group;
     for (const row of rows) {
@@ -122,8 +131,10 @@ export class MoveBuilder {
     const end = Math.min(roundEnd, stepEnd);
     const { changedAt: basis } = archive;
     const first = range === null ? await this.#beginningBefore(from) : archive.endBefore(from);
-    const move = await this.#fill(archive, { first, end }, pieces.ofLog({ first: from, end }));
-    // Deleting the oldest streams lets the log be trimmed without a change of the archive, so its basis wouldn't show that.
+    const move = await this.#fillPage(archive, { first, end }, pieces.ofLog({ first: from, end }));
+    // Until there's an archive, the log is only held from the oldest live value on. If that value was deleted during the reads
+    // above, the log might have been trimmed under them, and the page would record a false hole. The basis doesn't catch this,
+    // because the archive hasn't changed.
     if (range === null && from < this.#firstKept)
       throw new Error('the log was trimmed while its first values were moved');
     const moved = { first: skipped.numberOf(from), end: skipped.numberOf(move.end) };
@@ -131,8 +142,8 @@ export class MoveBuilder {
   }
 
   /**
-   * Returns where a new archive begins: right after the last value of a stream before `from`. A reader that continues anywhere from there
-   * on has missed nothing, so it must not get a gap.
+   * Returns where a new archive begins: right after the last value of a stream before `from`. A reader that continues anywhere
+   * from there on has missed nothing, so it must not get a gap.
    */
   async #beginningBefore(from: InstanceId): Promise<InstanceId> {
     const { pieces, replicated } = this.#group;
@@ -145,8 +156,10 @@ export class MoveBuilder {
     return first;
   }
 
-  /** Packs live values until the page is full. The move then ends before the range does. */
-  async #fill(archive: StreamArchive, range: IdRange, source: AsyncIterable<Piece>) {
+  /**
+   * Packs the live values from `source` into a page for this range. If the page fills up, the move ends before the range does.
+   */
+  async #fillPage(archive: StreamArchive, range: IdRange, source: AsyncIterable<Piece>) {
     const { changedAt: basis } = archive;
     const dropped = new Map<string, DroppedValue>();
     const pageBytes = Math.min(this.#pageBytes, this.#group.capacity.pageBytesMax);
@@ -168,7 +181,7 @@ export class MoveBuilder {
   }
 }
 
-/** Returns null if all its values are dead. */
+/** Packs a piece without its dead values, which are recorded in `dropped`. Returns null if all its values are dead. */
 function packLive(piece: Piece, archive: StreamArchive, dropped: Map<string, DroppedValue>): Buffer | null {
   if (isHole(piece)) return packPiece(piece);
   const live = withoutDead(piece, archive, dropped);

@@ -1,8 +1,38 @@
-// Moves the old values of streams into pages, one page after the other, whenever round-planner.ts says so.
+// Moves the old values of streams to the end of the log, so that the log can be trimmed past them.
 //
-// That's the master's job. But only each node knows how full its own store is, and a group on full stores can't renew its lease. So a node
-// that's short of space starts a round itself if it sees no other node do so. Two rounds at once only waste some work, because a move is
-// refused if another one came first. A round keeps nothing but its end in memory, so it can stop anywhere, and the next one continues there.
+// A stream keeps its values beyond the retention's limits, but they exist only in the log, which is trimmed at its beginning. So
+// a node copies the live values from there into a page, and commits the page with a command called a move. A round is a series of
+// moves that releases all of the log beyond the limits. state/stream-archive.ts explains the resulting archive, and
+// docs/internals/log.md has the overview. This folder does the reading and writing:
+//
+//     round-planner.ts --> mover.ts --> move-builder.ts --> mover.ts --> the group's log --> kept-log/trimmer.ts
+//     is a round           starts it    fills the next      proposes     every node points   deletes what the
+//     worthwhile?                       page                the move     a row at the page   page has replaced
+//                                            ^                  |
+//                                            +------------------+  until the round has reached the limits
+//
+//   pieces.ts           reads the values of streams from the log and from pages
+//   archive-reader.ts   serves moved values to readers of streams
+//   originals.ts        keeps the records that a page replaces until this node has the page, and restores lost pages from them
+//   erasure.ts          gets deleted values out of the log for `paxmesh compact`
+//
+// An instance has an id, which readers see, and a number, under which the log stores it. They only differ after a restore
+// (state/metadata/skipped-ids.ts). Pages and their rows use ids, while the log, its marks and its bounds use numbers.
+//
+// Rounds are the master's job. But only each node knows how full its own store is, and a group on full stores can't renew its
+// lease, so it might have no master. A node that's short of space therefore starts a round itself if it sees no other node's
+// moves.
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. A move names the version of the archive that it was built from (`basis`), and is refused if the archive has changed since.
+//    Two rounds at once therefore only waste work. Otherwise a late move could replace a good page with one that has a hole.
+// 2. Each move leaves a complete archive, and a round keeps nothing but its end in memory. So a crash or a change of master can
+//    stop a round anywhere, and the next one continues from the replicated state.
+// 3. A round ends at the retention's limits, even on a full store. Readers without a `streamPrefix` don't read pages, so they
+//    would lose instances that the retention promises them.
+// 4. A page only records a hole if all members lack those instances, or they were already trimmed. If a member that is down might
+//    have them, the round fails and is retried. Otherwise the trim after the move could delete the last copy.
 import { messageOf } from '../../../base/message-of.js';
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
@@ -35,12 +65,15 @@ interface Uses
 
 /** The planner is asked at most this often. */
 const CHECK_MS = 50;
-/** A node that isn't master waits this long for the moves of another one, and as long again for each voter ahead of it. */
-const STAND_IN_MS = 1000;
+/**
+ * A node that isn't master starts a round after this long without a move. Each voter ahead of it adds the same time again, so
+ * that they don't compete.
+ */
+const TAKEOVER_MS = 1000;
 /** Pause after a round that has failed. Doubles up to the maximum. */
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 30_000;
-/** A change of master can fail a round, so it only takes a warning after this many failures in a row. */
+/** This many rounds can fail in a row without a warning, because an ordinary change of master can fail one. */
 const SILENT_FAILURES_MAX = 2;
 /** How long a move on a full store waits until trimming has freed the space of the earlier ones. */
 const SPACE_MS_MAX = 5000;
@@ -54,9 +87,10 @@ export class Mover {
   #timer: Timer | null = null;
   /** Resolves when the running work has ended. Null while there is none. */
   #running: Promise<unknown> | null = null;
-  #isConsiderDue = false;
+  /** Whether `consider` must be called again when the running work has ended. */
+  #mustCheckAgain = false;
   #failures = 0;
-  /** The last change of the archive, and since when this node has needed a round without seeing another change. */
+  /** Set while this node needs a round but isn't master: the archive's version, and since when the node has seen it unchanged. */
   #waiting: { readonly changedAt: InstanceId; readonly since: Millis } | null = null;
   #isClosed = false;
 
@@ -74,20 +108,24 @@ export class Mover {
     if (this.#timer !== null || this.#isClosed) return;
     const archive = this.#group.replicated.features.archive;
     if (archive === undefined || archive.heldFrom === Infinity) return;
-    this.#isConsiderDue = this.#running !== null;
-    if (this.#isConsiderDue) return;
+    this.#mustCheckAgain = this.#running !== null;
+    if (this.#mustCheckAgain) return;
     this.#timer = this.#group.clock.after(afterMs, () => {
       this.#timer = null;
-      void this.#alone(() => this.#work());
+      void this.#runExclusively(() => this.#runIfDue());
     });
   }
 
-  /** Releases the log up to this id, however little that gains. Throws if that isn't possible now. */
+  /**
+   * Runs a round that releases the log below this id, however little space that frees. Throws if the round fails, for example
+   * with catching-up, store-unavailable or overloaded.
+   */
   moveBefore(end: InstanceId): Promise<void> {
-    return this.#alone(() => this.#round(end, () => true));
+    return this.#runExclusively(() => this.#round(end, () => true));
   }
 
-  async #alone(work: () => Promise<void>): Promise<void> {
+  /** Runs `work` after any running work has ended, so that this node never has two rounds at once. */
+  async #runExclusively(work: () => Promise<void>): Promise<void> {
     while (this.#running !== null) await this.#running;
     const done = work();
     this.#running = done.catch(() => undefined);
@@ -95,59 +133,68 @@ export class Mover {
       await done;
     } finally {
       this.#running = null;
-      if (this.#isConsiderDue) this.consider(this.#failures === 0 ? CHECK_MS : this.#retryMs);
+      if (this.#mustCheckAgain) this.consider(this.#failures === 0 ? CHECK_MS : this.#retryMs);
     }
   }
 
+  /** The pause before the next attempt, after `#failures` failures in a row. */
   get #retryMs(): Millis {
     return Math.min(RETRY_MS * 2 ** (this.#failures - 1), RETRY_MS_MAX);
   }
 
-  /** The state replaces its archive when it installs a checkpoint. Null while nothing may be moved. */
+  /**
+   * The archive, or null while nothing may be moved. Must be read again after each wait, because installing a checkpoint replaces
+   * it.
+   */
   get #archive(): StreamArchive | null {
     const { features, settings } = this.#group.replicated;
     const { keepStreams, trimming } = settings.retention;
     return (keepStreams && trimming === 'running' && !this.#isClosed ? features.archive : undefined) ?? null;
   }
 
-  async #work(): Promise<void> {
+  async #runIfDue(): Promise<void> {
     const { clock, fatal, health, master, originals, planner, trace } = this.#group;
     try {
       if (originals.isSearchDue) await this.#restorePages();
       const archive = this.#archive;
-      if (archive === null || !health.isCaughtUp || !this.#isInCharge(archive)) return;
+      if (archive === null || !health.isCaughtUp || !this.#mayStartRound(archive)) return;
       const end = await planner.plan(archive);
-      this.#isConsiderDue ||= clock.now() < planner.restUntil;
+      // The planner might only have said no because it's in its cooldown, and an idle group has no entry that would ask it again.
+      this.#mustCheckAgain ||= clock.now() < planner.restUntil;
       if (end !== null) await this.#round(end, (isRefused) => master.isSelf || (!isRefused && planner.needsSpace));
       this.#failures = 0;
     } catch (error) {
       if (error instanceof InvariantBroken) fatal(error);
-      this.#isConsiderDue = true;
+      this.#mustCheckAgain = true;
       if (++this.#failures > SILENT_FAILURES_MAX && !this.#isClosed)
         trace({ name: 'move-failed', level: 'warn', fields: { reason: messageOf(error) } });
     }
   }
 
-  #isInCharge({ changedAt }: StreamArchive): boolean {
+  #mayStartRound({ changedAt }: StreamArchive): boolean {
     const { admission, clock, master, planner, tracker } = this.#group;
     if (master.isSelf) return true;
-    // A node that drops entries doesn't know the present archive.
+    // A node that drops entries for lack of space has an outdated archive, so its moves would be refused.
     if (!planner.needsSpace || admission.hasDropped) {
       this.#waiting = null;
       return false;
     }
     if (this.#waiting?.changedAt !== changedAt) this.#waiting = { changedAt, since: clock.now() };
-    return clock.now() >= this.#waiting.since + STAND_IN_MS * (1 + tracker.rank);
+    return clock.now() >= this.#waiting.since + TAKEOVER_MS * (1 + tracker.rank);
   }
 
-  /** `mayContinue` is asked after each move, with whether that was refused. */
+  /**
+   * Commits moves until the log below the id `end` is released. After each move, `mayContinue` is told whether it was refused,
+   * and can end the round early.
+   */
   async #round(end: InstanceId, mayContinue: (isRefused: boolean) => boolean): Promise<void> {
     const { keptLog, master, moveBuilder, planner, replicated, trace } = this.#group;
     const written = { pages: 0, bytes: 0 };
     try {
       for (let refusals = 0; refusals < REFUSALS_MAX; ) {
         const archive = this.#archive;
-        // Without pages, there's nothing to move in a part that was trimmed while `keepStreams` was off.
+        // Before the first page, the oldest live value can lie in a part that was trimmed while `keepStreams` was off. There's
+        // nothing to move there.
         const firstKept = archive?.range === null ? replicated.metadata.skipped.idOf(keptLog.firstKept) : 0;
         if (archive === null || Math.max(archive.heldFrom, firstKept) >= end) return;
         const move = await moveBuilder.next(archive, end);
@@ -176,9 +223,12 @@ export class Mover {
   }
 
   /**
-   * A full store can have live values before its garbage, which must be moved first, although that gains nothing yet. So moves borrow
-   * from the reserve, and wait for the trims that pay it back. A move that frees more than it writes can also use the rest of the reserve,
-   * as far as the deletion of a stream can.
+   * Resolves when there's space for the page, and throws store-unavailable if none appears in time.
+   *
+   * On a full store, the oldest part of the log can be all live values, which must be moved before any garbage behind them can
+   * go. Such a move frees nothing yet, so it borrows from the store's reserve, and the next move waits for the trim that pays it
+   * back. A move that frees more than twice its size can also use the rest of the reserve, as far as the deletion of a stream
+   * can.
    */
   async #awaitSpace({ page, freedBytes }: BuiltMove): Promise<void> {
     const { capacity, clock, planner, trimmer } = this.#group;
@@ -199,7 +249,8 @@ export class Mover {
   /** Returns false if the move was refused, because the archive or the streams have changed. */
   async #commit({ basis, dropped, page }: BuiltMove): Promise<boolean> {
     const { proposals, replicated } = this.#group;
-    // A refusal from the log would take an instance, which a full store can't spare.
+    // Check the basis here, too, because a move that is refused in the log would take an instance, which a full store can't
+    // spare.
     if (this.#isClosed || replicated.features.archive?.changedAt !== basis) return false;
     try {
       await proposals.submitSystem(ARCHIVE, { encoding: 'base64', bytes: packMove({ basis, dropped, page }) });
@@ -210,7 +261,10 @@ export class Mover {
     }
   }
 
-  /** Replaces the pages whose missing values this node still has: see originals.ts. This also runs while trimming is paused. */
+  /**
+   * Rewrites each page that is lost or records a hole, if this node still has some of the missing values (originals.ts). This
+   * also runs while trimming is paused.
+   */
   async #restorePages(): Promise<void> {
     const { moveBuilder, originals, replicated, trace, trimmer } = this.#group;
     await originals.releaseAfter(async () => {

@@ -1,20 +1,23 @@
-// The records that pages have replaced on this node: the instances in which values were appended, and older pages. A node that had every
-// value must never end up with fewer, because it can be the one from which the cluster is recovered. There are two ways to get there.
+// Originals are the records on this node that pages have replaced: the instances in which values were appended, and older pages.
+// A node that had every value must never end up with fewer, because it can be the one from which the cluster is recovered.
+// Trimming by the state alone would break that rule in two ways.
 //
-// First, the state can be ahead of the store. A node applies a move as soon as it's chosen, and would trim the originals before the page is
-// on its own disk. Second, a node that was away installs a checkpoint, and only then copies the log that it has missed:
+// First, the state can be ahead of the store. A node applies a move as soon as it's chosen, and would trim the originals before
+// the page is on its own disk. Second, a node that was away installs a checkpoint, and only then copies the log that it has
+// missed:
 //
 //     [= v  v  P  v =)              P    P    P           [========= the log ========]
 //      what it had               the new pages,                 after the checkpoint
 //                                not copied yet
 //
-// By its new state, its old records have expired. So they aren't trimmed until the store has the pages (kept-log/bounds.ts).
+// (v: a value, P: a page.) According to its new state, its old records have expired, although it has none of the pages that
+// replace them. In both cases, the originals therefore aren't trimmed until the store has the pages (kept-log/bounds.ts).
 //
-// Keeping the records is only half of it. If the other members are lost now, the state points to pages that no longer exist, and no
-// longer to the originals. But those are easy to find: an original is under its own id, and each old page names its range. So when the copy
-// has passed a hole that had pages, or a page records a hole, this node looks for the missing values in its own store, and moves them
-// again (mover.ts). It does that once after each start and installation, and only trims afterwards. It doesn't matter if another node has
-// recorded the hole first, because any page can be replaced with a better one.
+// Keeping the records is only half of it. If the other members are lost now, the state points to pages that no longer exist, and
+// no longer to the originals. But those are easy to find: an original is under its own id, and each old page names its range. So
+// when the copy has passed a hole that had pages, or a page records a hole, this node looks for the missing values in its own
+// store, and moves them again (mover.ts). It does that once after each start and installation, and only trims afterwards. It
+// doesn't matter if another node has recorded the hole first, because any page can be replaced with a better one.
 import type { InstanceId } from '../../../core/ids.js';
 import { pageIn } from '../../../state/format/batch.js';
 import { type IdRange, isHole, type Piece, rangeOfPage, readPage } from '../../../state/format/stream-page.js';
@@ -28,19 +31,22 @@ import { PIECE_MICROS, READ_BYTES, READ_INSTANCES, streamsIn } from './pieces.js
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'budget' | 'replicated'> & { readonly storedLog: StoredLog };
 
-/** Records in this node's store that have all live values of a range. */
+/** Records in this node's store that have all live values of a range: a part of its log, or an old page. */
 interface Source extends IdRange {
   read(range: IdRange): AsyncIterable<Piece>;
 }
 
 export class Originals {
   readonly #group: Uses;
-  /** Replaced at each start and installation. Null once this node has restored what it can. */
+  /**
+   * The search for values that are missing from the pages. `sources` caches the old pages that it has found in the store. Each
+   * start and installation begins a new search, and it's null once this node has restored what it can.
+   */
   #search: { sources?: readonly Source[] } | null = {};
-  /** The pages of an earlier state that aren't all stored yet, and where that state needed the log from. */
-  #earlier: { readonly pages: readonly InstanceRange[]; readonly heldFrom: InstanceId } | null = null;
+  /** The pages and `heldFrom` of a recent state, while the store is still waiting for some of those pages. See `firstNeeded`. */
+  #pending: { readonly pages: readonly InstanceRange[]; readonly heldFrom: InstanceId } | null = null;
   /** The values below this instance are in pages that this store has. */
-  #securedBefore: InstanceId = 0;
+  #replacedBefore: InstanceId = 0;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -49,8 +55,8 @@ export class Originals {
   /** Called when the store was opened, or a checkpoint was installed. */
   reset(): void {
     this.#search = {};
-    this.#earlier = null;
-    this.#securedBefore = 0;
+    this.#pending = null;
+    this.#replacedBefore = 0;
   }
 
   /** The instances from the oldest page to the newest one, by their numbers. Empty if there are no pages. */
@@ -62,23 +68,27 @@ export class Originals {
   }
 
   /**
-   * Returns the first instance that this node must keep for values whose pages it lacks, or Infinity. During a round, the newest page is
-   * never on disk yet. So this remembers what the state needed a moment ago, and advances to that when the pages of that moment are stored.
+   * Returns the first instance that this node must keep because it lacks pages, or Infinity if it has all of them.
+   *
+   * During a round, each move is applied before its page is on this node's disk, so the store might never have all pages of the
+   * current state. But a full store must trim during the round. So this notes the pages and `heldFrom` of one state, and advances
+   * to that `heldFrom` when those pages are stored.
    */
   firstNeeded(): InstanceId {
     if (this.isSearchDue) return 0;
-    if (this.#earlier !== null && this.#has(this.#earlier.pages)) {
-      this.#securedBefore = this.#earlier.heldFrom;
-      this.#earlier = null;
+    if (this.#pending !== null && this.#isStored(this.#pending.pages)) {
+      this.#replacedBefore = this.#pending.heldFrom;
+      this.#pending = null;
     }
     const { pages } = this;
-    if (this.#has(pages)) {
-      this.#earlier = null;
+    if (this.#isStored(pages)) {
+      this.#pending = null;
       return Infinity;
     }
-    // Pages in a gap of the store might turn out to be lost.
-    if (!this.mayFillHoles) this.#earlier ??= { pages, heldFrom: this.#heldFrom };
-    return this.#securedBefore;
+    // Don't advance while a search might follow. A page that the backfill hasn't reached can turn out to be lost, and restoring
+    // it takes the originals.
+    if (!this.mayFillHoles) this.#pending ??= { pages, heldFrom: this.#heldFrom };
+    return this.#replacedBefore;
   }
 
   get #heldFrom(): InstanceId {
@@ -87,19 +97,23 @@ export class Originals {
   }
 
   get hasPages(): boolean {
-    return this.#has(this.pages);
+    return this.#isStored(this.pages);
   }
 
   /** Returns whether the store has all these instances on disk, or a hole there. */
-  #has(pages: readonly InstanceRange[]): boolean {
+  #isStored(pages: readonly InstanceRange[]): boolean {
     return pages.length === 0 || without(pages, this.#group.storedLog.durable).length === 0;
   }
 
-  /** Whether this node might have values that are missing from the pages. Without a gap in its store, it got every page that was written. */
+  /**
+   * Whether this node might have values that are missing from the pages. That takes a gap in its store, because a node without
+   * one has received every page that was written, and has nothing to add.
+   */
   get mayFillHoles(): boolean {
     return this.#search !== null && this.#group.storedLog.lastGap !== null && (!this.hasPages || this.#hasSuspects);
   }
 
+  /** Whether the mover should restore pages now. That waits until the backfill has copied or passed every page. */
   get isSearchDue(): boolean {
     return this.mayFillHoles && this.hasPages;
   }
@@ -122,7 +136,7 @@ export class Originals {
     if (this.#search === search) this.#search = null;
   }
 
-  /** Yields what this node's store has of a hole, and the smaller holes in between. */
+  /** Yields the values that this node's store has within a hole, and smaller holes for the parts that it lacks, too. */
   async *fill(hole: IdRange): AsyncGenerator<Piece, void> {
     const search = this.#search;
     if (search === null || !this.mayFillHoles) return yield hole;
@@ -153,7 +167,10 @@ export class Originals {
     }
   }
 
-  /** Reads the store up to its last gap, because only the pages before that can have been replaced by one that this node lacks. */
+  /**
+   * Finds the pages in the store by reading it up to its last gap. Only a page before that gap can have been replaced by one that
+   * this node lacks.
+   */
   async #oldPages(): Promise<readonly Source[]> {
     const { storedLog } = this.#group;
     const sources: Source[] = [];
@@ -188,7 +205,10 @@ export class Originals {
   }
 }
 
-/** The sources must be sorted by their beginnings. They can overlap, so a later one can have what an earlier one lacks. */
+/**
+ * Yields the pieces for a hole from these sources, which must be sorted by their beginnings. They can overlap, so a hole in one
+ * is filled from the later ones.
+ */
 async function* fillFrom(sources: readonly Source[], hole: IdRange): AsyncGenerator<Piece, void> {
   let next = hole.first;
   for (const [at, source] of sources.entries()) {

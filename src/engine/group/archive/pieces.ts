@@ -1,13 +1,5 @@
-// Reads the values of streams from the log and from pages, in the form in which a page has them. All positions are ids.
-//
-// state/stream-archive.ts explains the archive. The other files in this folder:
-//
-//   archive-reader.ts   what readers of streams get from it
-//   round-planner.ts    whether values are moved, and how many
-//   move-builder.ts     fills the next page
-//   mover.ts            runs the rounds
-//   originals.ts        keeps what a page replaces until this node has the page, and restores lost pages from that
-//   erasure.ts          what `paxmesh compact` does before it compacts the store
+// Reads the values of streams from the log and from pages, as pieces. A piece is the unit of a page: the values of one instance,
+// or a hole (state/format/stream-page.ts). All positions are ids. mover.ts explains this folder.
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
 import { batchWallMs, pageIn, streamValuesIn } from '../../../state/format/batch.js';
@@ -23,10 +15,10 @@ type Uses = Pick<GroupComponents, 'budget' | 'replicated'> & { readonly keptLog:
 
 export const READ_INSTANCES = 1000;
 export const READ_BYTES = 512 * 1024;
-/** Estimated time to unpack an instance or a value. */
+/** Estimated CPU time to unpack an instance or a value, in microseconds. */
 export const PIECE_MICROS = 2;
 
-/** Returns the values of streams in an entry, under this id. */
+/** Returns the values of streams in an entry as a piece. `instance` is the entry's id. */
 export function streamsIn({ checksum, value: { bytes } }: Entry, instance: InstanceId): StreamInstance {
   const values = streamValuesIn(bytes).map((value, place) => Object.assign(value, { place }));
   return { instance, wallMs: batchWallMs(bytes), checksum, values };
@@ -40,8 +32,8 @@ export class Pieces {
   }
 
   /**
-   * Returns the pieces of a page from an id on: see `readPage`. A page that no member can read is one hole. Returns null if its instance
-   * was trimmed. Throws catching-up.
+   * Returns the pieces of a page from the id `from` on, with the values of all streams or `only` one. A page that no member can
+   * read is returned as one hole. Returns null if the page's instance was trimmed. Throws catching-up.
    */
   async ofPage(row: PageRow, from = row.first, only?: string): Promise<Iterable<Piece> | null> {
     const { keptLog, replicated } = this.#group;
@@ -54,8 +46,8 @@ export class Pieces {
   }
 
   /**
-   * Yields the instances in this range that have values of streams. A part that is lost or trimmed is a hole, unless the marks of the
-   * log show that it had no such values. Throws catching-up.
+   * Yields the instances in this range that have values of streams. A part that is lost or trimmed is a hole, unless the marks of
+   * the log show that it had no such values. Throws catching-up.
    */
   async *ofLog({ first, end }: IdRange): AsyncGenerator<Piece, void> {
     const { budget, keptLog, replicated } = this.#group;

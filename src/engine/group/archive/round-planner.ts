@@ -1,15 +1,17 @@
 // Decides whether the values of streams are moved now. A round moves everything that streams hold beyond the retention's limits.
 //
-// The log only shrinks at its beginning, so a round has to write all live values again to free the garbage between them. It therefore
-// waits until there's at least as much garbage as it would write. Each byte of garbage then costs at most one more byte of writing, and the
-// log beyond the limits stays below twice the live values. A log without garbage is never moved.
+// The log only shrinks at its beginning, so a round has to write all live values again to free the garbage between them. It
+// therefore waits until there's at least as much garbage as it would write. Each byte of garbage then costs at most one more byte
+// of writing, and the log beyond the limits stays below twice the live values. A log without garbage is never moved.
 //
-// A store that's filling up can't wait that long, and accepts a smaller gain. Even then, a round ends at the retention's limits, because
-// readers without a `streamPrefix` rely on the log within them.
+// A store that's filling up can't wait that long, and accepts a smaller gain. Even then, a round ends at the retention's limits,
+// because readers without a `streamPrefix` rely on the log within them.
 //
-// The marks of the log give an upper bound for what a round writes, so usually the decision takes no read. But they don't know which
-// values were deleted. The rows of the streams do, but not where those values are, and after a truncation their sizes are estimates. So if
-// only deletions can make a round worthwhile, the planner first reads what the round would write, and remembers a negative answer.
+// The marks of the log (state/metadata/log-marks.ts) count the bytes of streams and of everything else, so they give an upper
+// bound for what a round writes, and usually the decision takes no read. But the marks don't know which values were deleted. The
+// rows of the streams know how many bytes are live, but not where in the log they are, and after a truncation that number is an
+// estimate. So if only deletions can make a round worthwhile, the planner first does a dry run. That costs as much reading as the
+// round, so a negative result is remembered.
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import type { StreamArchive } from '../../../state/stream-archive.js';
 import type { GroupComponents } from '../group-components.js';
@@ -22,21 +24,26 @@ interface Uses extends Pick<GroupComponents, 'capacity' | 'clock' | 'replicated'
   readonly moveBuilder: MoveBuilder;
 }
 
-/** A round must also free this share of the rest of the log, because nodes wouldn't trim for less. */
+/**
+ * A round must also free this share of the log within the limits, because the nodes wouldn't trim for less (kept-log/trimmer.ts).
+ */
 const TRIM_SHARE = 1 / 20;
 /** In a store that's filling up, a round must gain this share of what it writes. */
 const URGENT_GAIN_SHARE = 1 / 4;
-/** A store is filling up if it would be short of space after this share of the live values more. A long round needs that head start. */
+/**
+ * A store counts as filling up if writing this share of the live values would make it short of space. A long round needs that
+ * head start.
+ */
 const HEAD_START_SHARE = 1 / 2;
 /** A tiny value that has its own instance takes about this many times its size in the log. */
 const OVERHEAD_FACTOR_MAX = 30;
-/** After a read that found too little garbage, the estimates must improve by this factor before the next one. */
+/** After a dry run that found too little garbage, the estimates must improve by this factor before the next one. */
 const GROWTH_FACTOR = 1.25;
-/** The next read also waits this many times as long as the last one took. */
-const REST_FACTOR = 9;
+/** The next dry run also waits this many times as long as the last one took, so dry runs take at most a tenth of the time. */
+const COOLDOWN_FACTOR = 9;
 
 /** What the estimates say about a round. */
-interface Expectation {
+interface Estimate {
   readonly garbageBytes: number;
   readonly liveBytes: number;
   readonly cutAt: InstanceId;
@@ -46,8 +53,8 @@ interface Expectation {
 export class RoundPlanner {
   readonly #group: Uses;
   readonly #gainBytesMin: number;
-  /** What was expected at the last read, if that found too little garbage. */
-  #refuted: (Expectation & { readonly restUntil: Millis }) | null = null;
+  /** The estimate that led to the last dry run, if that found too little garbage. Otherwise null. */
+  #lastRejected: (Estimate & { readonly restUntil: Millis }) | null = null;
 
   constructor(group: Uses, gainBytesMin: number) {
     this.#group = group;
@@ -59,6 +66,9 @@ export class RoundPlanner {
     return !this.#hasSpare(0);
   }
 
+  /**
+   * Returns whether the store could take this many bytes more without being short of space, after an ordinary trim if necessary.
+   */
   #hasSpare(bytes: number): boolean {
     const { capacity, keptLog } = this.#group;
     return capacity.hasSpare(bytes) || capacity.hasSpare(bytes - (keptLog.storedBytesFrom(0) - keptLog.keptBytes));
@@ -77,45 +87,50 @@ export class RoundPlanner {
     const gainMin = Math.max(this.#gainBytesMin, isUrgent ? 0 : TRIM_SHARE * marks.bytesFrom(limit, 'diskBytes'));
     const pays = (garbage: number, written: number) =>
       garbage >= gainMin + (isUrgent ? URGENT_GAIN_SHARE : 1) * written;
+    // The other entries alone are enough garbage, even if every value is still live.
     if (pays(otherBytes, streamBytes)) return end;
 
     const { lastCutAt: cutAt } = archive;
     const hasCuts = cutAt >= skipped.idOf(first);
-    // The commands and the padding around the values. They're garbage if their values are.
+    // The commands and the padding around the values of streams. They're garbage if their values are dead.
     const overheadBytes = Math.max(0, diskBytes - otherBytes - streamBytes);
     const liveBytes = Math.min(streamBytes, archive.liveBytes);
     const deadBytes = streamBytes - liveBytes;
     const garbageBytes =
       otherBytes + deadBytes + (hasCuts ? Math.min(overheadBytes, OVERHEAD_FACTOR_MAX * deadBytes) : 0);
-    const expected = { garbageBytes, liveBytes, cutAt, isUrgent };
-    // A full store must not stay full because of a wrong estimate.
+    const estimate = { garbageBytes, liveBytes, cutAt, isUrgent };
+    // A store that is filling up must not depend on the estimate, so after any deletion it does a dry run if the best case would
+    // pay.
     const isPossible = isUrgent && hasCuts ? pays(diskBytes, 0) : pays(garbageBytes, liveBytes);
-    if (!isPossible || this.#isRefuted(expected)) return null;
+    if (!isPossible || this.#isStillRejected(estimate)) return null;
 
     const startedAt = clock.now();
     const { written, deadShare } = await moveBuilder.measure(archive, end);
     const found = otherBytes + Math.max(0, streamBytes - uncertainBytes - written) + deadShare * overheadBytes;
     const isWorthwhile = pays(found, written);
-    const restUntil = clock.now() + REST_FACTOR * (clock.now() - startedAt);
-    this.#refuted = isWorthwhile ? null : { ...expected, restUntil };
+    const restUntil = clock.now() + COOLDOWN_FACTOR * (clock.now() - startedAt);
+    this.#lastRejected = isWorthwhile ? null : { ...estimate, restUntil };
     return isWorthwhile ? end : null;
   }
 
-  /** When the planner can read again. Until then, its answer can change without a new entry in the log. */
+  /** The time at which the next dry run is allowed. The answer of `plan` can change then, even without a new entry in the log. */
   get restUntil(): Millis {
-    return this.#refuted?.restUntil ?? 0;
+    return this.#lastRejected?.restUntil ?? 0;
   }
 
-  /** Called after a round, which has changed what the last read had found. */
+  /** Called after a round, which makes the result of the last dry run obsolete. */
   forget(): void {
-    this.#refuted = null;
+    this.#lastRejected = null;
   }
 
-  #isRefuted({ garbageBytes, liveBytes, cutAt, isUrgent }: Expectation): boolean {
-    const last = this.#refuted;
+  /**
+   * Returns whether the last dry run's negative result still holds, because too little has changed or too little time has passed.
+   */
+  #isStillRejected({ garbageBytes, liveBytes, cutAt, isUrgent }: Estimate): boolean {
+    const last = this.#lastRejected;
     if (last === null) return false;
     const isBetter = garbageBytes > GROWTH_FACTOR * last.garbageBytes || GROWTH_FACTOR * liveBytes < last.liveBytes;
-    const hasNews = isBetter || (isUrgent && (cutAt > last.cutAt || !last.isUrgent));
-    return !hasNews || this.#group.clock.now() < last.restUntil;
+    const hasChanged = isBetter || (isUrgent && (cutAt > last.cutAt || !last.isUrgent));
+    return !hasChanged || this.#group.clock.now() < last.restUntil;
   }
 }
