@@ -1,7 +1,6 @@
-// Copies a peer's checkpoint to this node's disk, in place of a part of the log that is long or was deleted.
-// Requests a few blocks at a time and checks each one. A transfer without progress is cancelled, so that another peer
-// can be asked. After an unusable checkpoint, its peer is ignored for a time that doubles. This class does not install
-// the checkpoint.
+// Copies a peer's checkpoint to this node's disk, a few blocks at a time, and passes it to checkpoints.ts for installation. A
+// transfer without progress is canceled, so that another peer can be asked. If a checkpoint can't be stored or installed, its
+// sender's offers are ignored for a time that doubles.
 import { crc32 } from 'node:zlib';
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { BLOCK_MS_MAX } from '../../limits.js';
@@ -14,6 +13,7 @@ import type { Pings } from '../slow-links/pings.js';
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'id' | 'loop' | 'store' | 'trace'> & { readonly pings: Pings };
 
+/** Maximum number of blocks that are requested or being written. */
 const WINDOW_BLOCKS = 8;
 const ASK_AGAIN_MS = 1000;
 const BACKOFF_MS = 1000;
@@ -23,7 +23,7 @@ const BACKOFF_MS_MAX = 300_000;
  * checkpoint.
  */
 const KEEP_ALIVE_MS = 10_000;
-/** More than any process could hold as state. */
+/** Larger offers are ignored as invalid, because no process could hold such a state. */
 const CHECKPOINT_BYTES_MAX = 2 ** 40;
 
 interface Transfer {
@@ -39,7 +39,7 @@ interface Transfer {
   /** Blocks that are being written to the store. */
   writing: number;
   progressAt: Millis;
-  /** Whether late blocks wait for a ping, which shows whether they are lost. */
+  /** Whether a ping is in flight to find out if the overdue blocks were dropped. */
   isPinging: boolean;
 }
 
@@ -62,7 +62,10 @@ export class CheckpointReceiver {
   /** Peers whose last checkpoint could not be used. */
   readonly #backoffs = new Map<NodeId, Backoff>();
 
-  /** `onReceived` installs the checkpoint, and calls `installed` or `installFailed`. Only its blocks were checked. */
+  /**
+   * `onReceived` must install the checkpoint, and then call `installed` or `installFailed`. Each block was checked by then, but
+   * not the checksum of the whole.
+   */
   constructor(group: Uses, onReceived: (checkpoint: Checkpoint) => void) {
     this.#group = group;
     this.#onReceived = onReceived;
@@ -73,7 +76,9 @@ export class CheckpointReceiver {
     return this.#transfer?.name ?? this.#received?.checkpoint.name ?? null;
   }
 
-  /** Ignores checkpoints of instances before `first`. */
+  /**
+   * Starts to fetch an offered checkpoint, unless it ends before the instance `first`, or one from another peer is in progress.
+   */
   offered(from: NodeId, offer: CheckpointOffer, first: InstanceId): void {
     const { clock, loop } = this.#group;
     if (offer.instance < first || this.#received !== null) return;
@@ -98,7 +103,7 @@ export class CheckpointReceiver {
     loop.deadlines.set('checkpoint', now + ASK_AGAIN_MS);
     if (running !== null) this.#drop(running.name);
     this.#group.loop.input({ type: 'receiving-checkpoint' });
-    this.#ask(this.#transfer);
+    this.#fillWindow(this.#transfer);
   }
 
   received(from: NodeId, block: Block): void {
@@ -110,18 +115,21 @@ export class CheckpointReceiver {
     const isLast = block.index === blocksOf(label.bytes) - 1;
     const length = isLast ? label.bytes - block.index * BLOCK_BYTES : BLOCK_BYTES;
     if (block.bytes.length !== length || crc32(block.bytes) !== block.blockCrc) {
-      this.#failed(`block ${block.index} from ${from} was damaged in transit`);
+      this.#traceFailure(`block ${block.index} from ${from} was damaged in transit`);
       missing.add(block.index);
       return;
     }
     void this.#write(transfer, block);
   }
 
-  /** Called at intervals until the checkpoint is installed. */
+  /**
+   * Handles the timeouts of a transfer, and the keep-alive during an installation. Called at intervals until the checkpoint is
+   * installed.
+   */
   look(now: Millis): void {
     const transfer = this.#transfer;
     if (transfer === null) {
-      this.#keepSenderWaiting(now);
+      this.#sendKeepAlive(now);
       return;
     }
     this.#group.loop.deadlines.set('checkpoint', now + ASK_AGAIN_MS);
@@ -131,15 +139,19 @@ export class CheckpointReceiver {
     }
     const late = [...transfer.asked].filter(([, askedAt]) => now >= askedAt + ASK_AGAIN_MS).map(([index]) => index);
     if (late.length > 0 && !transfer.isPinging) void this.#askAgain(transfer, late);
-    this.#ask(transfer);
+    this.#fillWindow(transfer);
   }
 
+  /**
+   * Requests overdue blocks again, but only after a ping. On a slow link they might still be in flight, and would arrive before
+   * its answer.
+   */
   async #askAgain(transfer: Transfer, late: readonly number[]): Promise<void> {
     transfer.isPinging = true;
     await this.#group.pings.roundTrip(transfer.from);
     transfer.isPinging = false;
     for (const index of late) if (transfer.asked.delete(index)) transfer.missing.add(index);
-    if (this.#transfer === transfer) this.#ask(transfer);
+    if (this.#transfer === transfer) this.#fillWindow(transfer);
   }
 
   /** Called when the checkpoint was installed, or is no longer needed. */
@@ -172,7 +184,7 @@ export class CheckpointReceiver {
       transfer.progressAt = clock.now();
       this.#group.loop.input({ type: 'receiving-checkpoint' });
       if (isComplete(transfer)) this.#complete(transfer);
-      else this.#ask(transfer);
+      else this.#fillWindow(transfer);
     } catch (error) {
       if (this.#transfer !== transfer) return;
       this.#backOffFrom(transfer.from);
@@ -189,8 +201,8 @@ export class CheckpointReceiver {
     this.#onReceived(checkpoint);
   }
 
-  /** Tells the sender that the checkpoint is being installed. */
-  #keepSenderWaiting(now: Millis): void {
+  /** Tells the sender that the checkpoint is still being installed, so that it keeps the log after it. */
+  #sendKeepAlive(now: Millis): void {
     const received = this.#received;
     if (received === null) return;
     this.#group.loop.deadlines.set('checkpoint', now + KEEP_ALIVE_MS);
@@ -204,7 +216,7 @@ export class CheckpointReceiver {
   }
 
   /** Asks for the next blocks, until the window is full. */
-  #ask(transfer: Transfer): void {
+  #fillWindow(transfer: Transfer): void {
     const { label, asked, missing, from } = transfer;
     while (asked.size + transfer.writing < WINDOW_BLOCKS) {
       const [again] = missing;
@@ -221,18 +233,18 @@ export class CheckpointReceiver {
     this.#transfer = null;
     if (transfer === null) return;
     this.#group.loop.send(transfer.from, { type: 'checkpoint-failed' });
-    this.#failed(reason);
+    this.#traceFailure(reason);
     this.#drop(transfer.name);
   }
 
   #drop(name: string): void {
     const { id: group, store } = this.#group;
     store.dropCheckpoint(group, name).catch((error: unknown) => {
-      this.#failed(`checkpoint ${name} could not be dropped: ${String(error)}`);
+      this.#traceFailure(`checkpoint ${name} could not be dropped: ${String(error)}`);
     });
   }
 
-  #failed(reason: string): void {
+  #traceFailure(reason: string): void {
     this.#group.trace({ name: 'fetch-failed', level: 'warn', fields: { reason } });
   }
 }

@@ -1,6 +1,6 @@
-// Sends blocks of this node's checkpoint to peers that lag too far behind for the log. A checkpoint that is being transferred is kept even
-// when a newer one was taken, because a large one would never arrive otherwise. The peer sets the pace by asking for blocks. The log after
-// the checkpoint is kept until the peer has installed it.
+// Sends this node's checkpoint to peers, one block for each request, so the peer sets the pace. A transfer keeps its checkpoint
+// even after a newer one was taken, because a large one might otherwise never arrive. It also holds the log after the checkpoint,
+// which the peer needs next. There's no message for the end of a transfer: it expires when the requests stop.
 import { crc32 } from 'node:zlib';
 import { messageOf } from '../../../base/message-of.js';
 import type { Millis, NodeId } from '../../../core/ids.js';
@@ -12,14 +12,15 @@ import { blocksOf, type Checkpoint, isSame } from '../log/checkpoint.js';
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'capacity' | 'clock' | 'id' | 'loop' | 'store' | 'trace'>;
 
-/** Blocks that are read at the same time for one peer. */
+/** Maximum number of concurrent reads for one peer. Further requests are dropped, and the peer repeats them. */
 const READS_MAX = 16;
 
 interface Transfer {
   readonly checkpoint: Checkpoint;
-  /** Ends then, unless the peer asks again. */
-  until: Millis;
-  readonly untilAtMost: Millis;
+  /** When the transfer expires. Each request postpones that, up to `deadline`. */
+  expiresAt: Millis;
+  readonly deadline: Millis;
+  /** Number of blocks that are being read. */
   reading: number;
 }
 
@@ -46,6 +47,10 @@ export class CheckpointSender {
     this.#group.loop.send(to, { type: 'checkpoint-offer', instance, checksum, crc, bytes });
   }
 
+  /**
+   * Answers a `block-request`. One without an index only keeps the transfer alive. If the checkpoint is gone, the peer gets a new
+   * offer.
+   */
   asked(from: NodeId, ask: BlockRequest): void {
     const now = this.#group.clock.now();
     let transfer = this.#transfers.get(from);
@@ -55,17 +60,17 @@ export class CheckpointSender {
         this.offer(from);
         return;
       }
-      transfer = { checkpoint: sendable, until: 0, untilAtMost: now + TRANSFER_MS_MAX, reading: 0 };
+      transfer = { checkpoint: sendable, expiresAt: 0, deadline: now + TRANSFER_MS_MAX, reading: 0 };
       this.#transfers.set(from, transfer);
     }
-    transfer.until = Math.min(now + TRANSFER_SILENCE_MS_MAX, transfer.untilAtMost);
+    transfer.expiresAt = Math.min(now + TRANSFER_SILENCE_MS_MAX, transfer.deadline);
     const isBlock = ask.index !== null && ask.index < blocksOf(ask.bytes);
     if (isBlock && transfer.reading < READS_MAX) void this.#send(from, transfer, ask.index);
   }
 
   /** The checkpoints that are being transferred. Their blocks must stay, and the log after them. */
   get sending(): readonly Checkpoint[] {
-    this.#endOverdue();
+    this.#endExpired();
     return Array.from(this.#transfers.values(), ({ checkpoint }) => checkpoint);
   }
 
@@ -88,18 +93,24 @@ export class CheckpointSender {
     }
   }
 
-  /** The peers keep asking, and get the checkpoint that replaces this one. */
+  /**
+   * Ends all transfers of a damaged checkpoint. Their peers keep asking for blocks, and are offered the checkpoint that replaces
+   * it.
+   */
   #abandon(checkpoint: Checkpoint): void {
     for (const [peer, transfer] of this.#transfers)
       if (transfer.checkpoint.name === checkpoint.name) this.#transfers.delete(peer);
     this.#source.damaged(checkpoint);
   }
 
-  /** Without space the log after a checkpoint is trimmed rather than stop the node. The peer then gets a newer one. */
-  #endOverdue(): void {
+  /**
+   * Ends the expired transfers, or all of them if the store is short of space, because holding the log for a peer must not fill
+   * the disk. A peer whose checkpoint is dropped as a result is offered a newer one.
+   */
+  #endExpired(): void {
     const { clock, capacity } = this.#group;
     if (capacity.isShort) this.#transfers.clear();
     const now = clock.now();
-    for (const [peer, { until }] of this.#transfers) if (now >= until) this.#transfers.delete(peer);
+    for (const [peer, { expiresAt }] of this.#transfers) if (now >= expiresAt) this.#transfers.delete(peer);
   }
 }

@@ -1,6 +1,11 @@
-// Shadows are second copies of state machines (StateMachine.shadow), so that checkpoints do not block the machines.
-// When a checkpoint is due, the shadows apply the log up to its instance in small steps, and are written instead of the
-// machines. They are compared with the machines. If one differs, all are dropped and ShadowLost is thrown.
+// A shadow is a second copy of a user's state machine (StateMachine.shadow), from which checkpoints are taken.
+//
+// A snapshot must show the state as of one instance, so a machine that keeps applying commands has to copy its whole state at
+// once, which blocks the event loop. A shadow applies nothing between checkpoints. When one is due, the shadow replays the log up
+// to that instance in small slices, and then stays unchanged while its snapshot is written piece by piece.
+//
+// The replay must give the same outcomes and digests as the real machines had. If it doesn't, all shadows are dropped, ShadowLost
+// is thrown, and writer.ts takes that checkpoint from the real machines.
 import { messageOf } from '../../../base/message-of.js';
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
@@ -31,7 +36,7 @@ const SLICE_COMMANDS = 500;
 const READ_ENTRIES = 200;
 const READ_BYTES = 1024 * 1024;
 
-/** The shadows cannot give this checkpoint. The machines themselves can. */
+/** Thrown when the shadows can't provide a checkpoint, so that it must be taken from the real machines. */
 export class ShadowLost extends Error {
   override readonly name = 'ShadowLost';
 }
@@ -40,7 +45,7 @@ export class ShadowLost extends Error {
 export interface ShadowSource {
   /** Snapshots by machine name, to be read after `bringUp`. Reading throws ShadowLost. */
   readonly chunks: StandIns;
-  /** Applies the log up to the instance that was the last applied one when the source was made. Throws ShadowLost. */
+  /** Replays the log up to the instance that the real machines had reached when `standIn` was called. Throws ShadowLost. */
   bringUp(isWanted: () => boolean): Promise<void>;
 }
 
@@ -56,41 +61,42 @@ export class Shadows {
   readonly #group: Uses;
   readonly #replay: ReplayContext | null;
   /** The machines that have shadows. */
-  readonly #originals: readonly StateMachine[];
+  readonly #realMachines: readonly StateMachine[];
   #state: ShadowState | null = null;
 
   constructor(group: Uses) {
     this.#group = group;
     const { replicated } = group;
     this.#replay = replicated.replay;
-    this.#originals =
+    this.#realMachines =
       replicated.replay === null ? [] : [...replicated.own.values()].filter(({ shadow }) => shadow !== undefined);
   }
 
   get exist(): boolean {
-    return this.#originals.length > 0;
+    return this.#realMachines.length > 0;
   }
 
   /**
-   * Must be called between two instances, with the newest checkpoint. Returns null if the log does not lead from the
-   * shadows or that checkpoint to the current state, for example after a restore.
+   * Returns the shadows as the source for a checkpoint of the present state. Must be called between two instances, with the
+   * newest checkpoint. Returns null if the log doesn't lead from the shadows or from that checkpoint to the present state, for
+   * example after a restore.
    */
   standIn(current: Checkpoint | null): ShadowSource | null {
     if (this.#state !== null && !this.#canReplayAfter(this.#state.at)) this.#state = null;
     if (this.#state === null && !this.#canReplayAfter(current?.instance ?? -1)) return null;
     const { applied: through, metadata } = this.#group.replicated;
     const digests = new Map(
-      this.#originals.map((each) => [each.name, digestIn(each, agreedIn(metadata, each.name).version)]),
+      this.#realMachines.map((each) => [each.name, digestIn(each, agreedIn(metadata, each.name).version)]),
     );
     return {
-      chunks: new Map(this.#originals.map(({ name }) => [name, this.#chunksOf(name)])),
+      chunks: new Map(this.#realMachines.map(({ name }) => [name, this.#chunksOf(name)])),
       bringUp: async (isWanted) => {
         try {
           this.#state ??= await this.#create(current);
           await this.#applyLog(this.#state, through, isWanted);
           checkDigests(this.#state, digests);
         } catch (error) {
-          throw this.#lost(error);
+          throw this.#discard(error);
         }
       },
     };
@@ -102,7 +108,7 @@ export class Shadows {
 
   /** Makes new shadows, from the newest checkpoint or empty. */
   async #create(current: Checkpoint | null): Promise<ShadowState> {
-    const machines = new Map(this.#originals.map((machine) => [machine.name, shadowOf(machine)]));
+    const machines = new Map(this.#realMachines.map((machine) => [machine.name, shadowOf(machine)]));
     const state = { machines, at: current?.instance ?? -1, versions: new Map<string, number>() };
     if (current === null) return state;
     const { store, id: group } = this.#group;
@@ -137,7 +143,7 @@ export class Shadows {
     for (const [index, command] of commands.entries()) {
       if (slices.isOver()) await slices.next();
       const machine = state.machines.get(command.machine);
-      // The proposer has refused a command that is done.
+      // For a user's machine, `done` means that the proposer refused the command, so the real machine never saw it.
       if (machine === undefined || command.done !== undefined) continue;
       const version = Math.max(agreedIn(state, machine.name).version, command.version ?? 1);
       state.versions.set(machine.name, version);
@@ -149,7 +155,8 @@ export class Shadows {
         );
         if ((outcome.applied ? undefined : outcome.code) === expected) continue;
       } catch (error) {
-        // Its machine failed, too, and may have changed its state first.
+        // The real machine threw at this command, too. The shadow still had to run it, because it might change the state before
+        // it throws.
         if (expected === 'machine-failed') continue;
         throw error;
       }
@@ -157,7 +164,7 @@ export class Shadows {
     }
   }
 
-  /** Nothing is applied to the shadows while this is read. */
+  /** Yields the snapshot of a shadow. Nothing is applied to the shadows while it's read. */
   async *#chunksOf(name: string): AsyncGenerator<Uint8Array> {
     try {
       const state = this.#state;
@@ -165,12 +172,12 @@ export class Shadows {
       if (chunks === undefined) throw new Error(`the shadow of ${name} was dropped`);
       yield* chunks;
     } catch (error) {
-      throw this.#lost(error);
+      throw this.#discard(error);
     }
   }
 
-  /** Drops the shadows, which may have applied an instance in part. */
-  #lost(error: unknown): ShadowLost {
+  /** Drops the shadows, because they might have applied only a part of an instance, and returns the error to throw. */
+  #discard(error: unknown): ShadowLost {
     this.#state = null;
     return new ShadowLost(messageOf(error), { cause: error });
   }

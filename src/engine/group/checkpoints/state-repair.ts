@@ -1,5 +1,7 @@
-// Gets the majority's state when this node's differs. Asks the nodes that have it for a checkpoint of the last instance
-// that is applied here, or of a later one. The former state is kept for a report.
+// Replaces this node's state with the majority's, after guards/corruption-check.ts has found that they differ. It asks the voters
+// with the right state for a checkpoint, which checkpoints.ts installs like any other. The state can't go back, so that
+// checkpoint must reach the last instance that this node has applied. The wrong state is saved, so that an operator can look for
+// the cause.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { BLOCK_BYTES } from '../../log-store.js';
 import type { BlockRequest } from '../../messages.js';
@@ -14,16 +16,21 @@ type Uses = Pick<
   'capacity' | 'clock' | 'id' | 'loop' | 'replicated' | 'store' | 'trace' | 'transport'
 >;
 
-/** Name of the former state among the checkpoints. */
+/** The wrong state is stored like a checkpoint, under this name. */
 export const FORMER_STATE = 'differs';
-/** Only this much of it is kept. */
+/** Only this many bytes of the wrong state are kept. */
 const FORMER_BYTES_MAX = 64 * BLOCK_BYTES;
 const ASK_AGAIN_MS = 2000;
-/** Pause before the next repair. Doubles each time, because the machines may differ again after each one. */
-const REST_MS = 60_000;
-const REST_MS_MAX = 3_600_000;
+/**
+ * Pause between two repairs. It doubles while they follow each other closely, because a machine that isn't deterministic can
+ * differ again after each one.
+ */
+const COOLDOWN_MS = 60_000;
+const COOLDOWN_MS_MAX = 3_600_000;
 
-/** Asks for any checkpoint that includes an instance. */
+/**
+ * Fields of a `block-request` that asks for an offer of any checkpoint that includes the request's instance, instead of a block.
+ */
 export const ANY = { checksum: 0, crc: 0, bytes: 0, index: null } as const;
 
 /** Returns whether a peer asks for any checkpoint that includes an instance. */
@@ -40,9 +47,10 @@ export class StateRepair {
   readonly #group: Uses;
   readonly #health: GroupHealth;
   readonly #transfers: Transfers;
-  #restsUntil: Millis = 0;
-  #asked = 0;
-  #restMs = REST_MS;
+  #cooldownUntil: Millis = 0;
+  /** Counts the requests, so that each goes to the next peer. */
+  #requests = 0;
+  #cooldownMs = COOLDOWN_MS;
   #repairedAt: Millis = Number.NEGATIVE_INFINITY;
 
   constructor(group: Uses, health: GroupHealth, transfers: Transfers) {
@@ -51,30 +59,33 @@ export class StateRepair {
     this.#transfers = transfers;
   }
 
-  /** Called when the state differs, and from then on until it is repaired. */
+  /** Asks the next peer for a checkpoint. Called when a difference is found, and then at intervals until it's repaired. */
   ask(now: Millis): void {
     const { difference } = this.#health;
     const { loop, transport, replicated } = this.#group;
     if (difference === null) return;
-    const isResting = now < this.#restsUntil;
-    loop.deadlines.set('repair', isResting ? this.#restsUntil : now + ASK_AGAIN_MS);
-    if (isResting) return;
+    const isCoolingDown = now < this.#cooldownUntil;
+    loop.deadlines.set('repair', isCoolingDown ? this.#cooldownUntil : now + ASK_AGAIN_MS);
+    if (isCoolingDown) return;
     const { replica } = loop;
     if (replica === null || this.#transfers.receiving !== null) return;
     const peers = difference.peers.filter((id) => transport.isConnected(id));
-    const peer = peers[this.#asked++ % peers.length];
+    const peer = peers[this.#requests++ % peers.length];
     if (peer !== undefined) {
       this.#group.loop.send(peer, { type: 'block-request', instance: replicated.applied, ...ANY });
     }
   }
 
-  /** Returns the first instance whose checkpoint this peer can offer. */
+  /**
+   * Returns the lowest instance at which a checkpoint from this peer can repair the state, or Infinity if the peer isn't known to
+   * have the majority's state.
+   */
   firstUseful(peer: NodeId): InstanceId {
     const isRight = this.#health.difference?.peers.includes(peer) === true;
     return isRight ? this.#group.replicated.applied : Number.POSITIVE_INFINITY;
   }
 
-  /** Writes the state to the store, in place of an earlier one. */
+  /** Saves the wrong state in place of the one from an earlier repair, if there's space. Never throws. */
   async keepFormerState(): Promise<void> {
     const { id: group, store, replicated, capacity } = this.#group;
     try {
@@ -82,7 +93,7 @@ export class StateRepair {
       if (!replicated.isWhole || !capacity.hasRoomFor(FORMER_BYTES_MAX)) return;
       await writeBlocks(store, group, FORMER_STATE, beginningOf(replicated.snapshots.capture(), FORMER_BYTES_MAX));
     } catch (error) {
-      // The repair matters more than the report.
+      // The repair must continue even if the evidence can't be saved.
       const reason = `the state that differs could not be kept: ${String(error)}`;
       this.#group.trace({ name: 'checkpoint-failed', level: 'warn', fields: { reason } });
     }
@@ -96,10 +107,10 @@ export class StateRepair {
     await this.#group.loop.writeDurably({ type: 'variable', name: DIFFERENCE_VARIABLE, json });
     this.#health.replaced();
     const now = this.#group.clock.now();
-    const isRepeated = now < this.#repairedAt + 2 * this.#restMs;
-    this.#restMs = isRepeated ? Math.min(2 * this.#restMs, REST_MS_MAX) : REST_MS;
+    const isRepeated = now < this.#repairedAt + 2 * this.#cooldownMs;
+    this.#cooldownMs = isRepeated ? Math.min(2 * this.#cooldownMs, COOLDOWN_MS_MAX) : COOLDOWN_MS;
     this.#repairedAt = now;
-    this.#restsUntil = now + this.#restMs;
+    this.#cooldownUntil = now + this.#cooldownMs;
     const detail = `${describeDifference(difference)}, and was replaced; fix the state machine, or test the memory`;
     this.#group.trace({ name: 'state-replaced', level: 'error', fields: { instance, detail } });
   }
