@@ -20,14 +20,14 @@ export const MAY_FOUND = 'founder';
 /** Pause between two requests. */
 const ASK_MS = 250;
 /** How long the first founder may take before the others propose instance 0 too. */
-const RIVAL_MS = 10_000;
+const TAKEOVER_MS = 10_000;
 
 export class Bootstrap {
   readonly #group: Uses;
   /** When this node passed the guard. */
   #passedAt: Millis = 0;
   /** Founders that have reported an empty store. */
-  readonly #empty = new Set<NodeId>();
+  readonly #emptyFounders = new Set<NodeId>();
   #mayBootstrap = false;
 
   constructor(group: Uses) {
@@ -35,7 +35,8 @@ export class Bootstrap {
   }
 
   /**
-   * Called when the store was read. `mayBootstrap`: it records that it has passed the guard, or that it has promised.
+   * Called when the store was read. `mayBootstrap` is true if the store records that it has passed the guard, or has a promise,
+   * which it can only have made after passing.
    */
   loaded(mayBootstrap: boolean): void {
     if (mayBootstrap) this.#passGuard();
@@ -54,18 +55,17 @@ export class Bootstrap {
   received(from: NodeId, { ask }: BootstrapEmpty): void {
     if (!this.#isFounding) return;
     if (ask && this.#isEmpty) this.#group.loop.send(from, { type: 'bootstrap-empty', ask: false });
-    this.#empty.add(from);
-    this.#decide();
+    this.#emptyFounders.add(from);
+    this.#tryToPassGuard();
   }
 
   /** Called at intervals until the group is created. After each call, the event loop asks for instance 0. */
   ask(now: Millis): void {
     if (!this.#isFounding) return;
     this.#group.loop.deadlines.set('founding', now + ASK_MS);
-    this.#decide();
+    this.#tryToPassGuard();
     if (this.#mayBootstrap || !this.#isEmpty) return;
-    // Includes founders that have already answered: if they have created the group since then, they answer with its
-    // log.
+    // Ask the founders that have already answered, too. If they have created the group since then, they reply with its log.
     for (const { id } of this.#others) this.#group.loop.send(id, { type: 'bootstrap-empty', ask: true });
   }
 
@@ -78,9 +78,11 @@ export class Bootstrap {
   }
 
   /**
-   * Waits a moment for founders whose stores are not known yet, so that instance 0 can list them. Only one founder
-   * proposes it and becomes master. The others only step in if it is down or late, because rivals would reject each
-   * other's ballots.
+   * When this node proposes instance 0. It waits a moment for founders that haven't connected yet, so that the instance can list
+   * their stores, and for the search for an existing cluster (`searchMs`).
+   *
+   * Only the first known founder proposes then, and becomes master. The others wait TAKEOVER_MS longer unless it's down, because
+   * competing proposers would reject each other's ballots.
    */
   get #dueAt(): Millis {
     const { tracker, self } = this.#group;
@@ -89,7 +91,7 @@ export class Bootstrap {
     const waitMs = Math.max(searchMs, known.length > this.#others.length ? 0 : FOUNDERS_MS_MAX);
     const first = known[0]?.id;
     const isFirst = first === undefined || first === self || !tracker.isLive(first);
-    return this.#passedAt + waitMs + (isFirst ? 0 : RIVAL_MS);
+    return this.#passedAt + waitMs + (isFirst ? 0 : TAKEOVER_MS);
   }
 
   /** Returns the command for instance 0. If another founder's command is chosen instead, that one counts. */
@@ -98,13 +100,13 @@ export class Bootstrap {
     return { op: 'found', gid: randomId(this.#group.clock), members };
   }
 
-  /** The group has no id yet, and this node is one of its founders. */
+  /** Whether the group has no id yet, and this node is one of its founders. */
   get #isFounding(): boolean {
     const { current } = this.#group.tracker;
     return current.gid === null && memberOf(current, this.#group.self) !== undefined;
   }
 
-  /** This store holds no vote and no entry of the group, and cannot have lost one. */
+  /** Whether this store has no vote and no entry of the group, and shows no sign of having lost one. */
   get #isEmpty(): boolean {
     const { replica } = this.#group.loop;
     if (this.#group.store.lostStore !== null) return false;
@@ -120,11 +122,12 @@ export class Bootstrap {
     this.#passedAt = this.#group.clock.now();
   }
 
-  #decide(): void {
+  /** Passes the guard if enough other founders have reported an empty store. */
+  #tryToPassGuard(): void {
     if (this.#mayBootstrap || !this.#isEmpty) return;
     const { current } = this.#group.tracker;
     const needed = Math.min(this.#others.length, votersOf(current).length - quorumOf(current) + 1);
-    if (this.#others.filter(({ id }) => this.#empty.has(id)).length < needed) return;
+    if (this.#others.filter(({ id }) => this.#emptyFounders.has(id)).length < needed) return;
     this.#passGuard();
     this.#group.loop.writeVariable(MAY_FOUND, { version: -1 });
     this.#group.loop.input({ type: 'may-bootstrap' });

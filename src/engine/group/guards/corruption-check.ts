@@ -1,7 +1,13 @@
-// Compares this node's state with that of its peers, to find machines that are not deterministic. All nodes compute and
-// report a checksum of their state after certain instances. A node whose checksum differs from a majority's takes over
-// their state (checkpoints/state-repair.ts), because its answers would be wrong. Between different versions of a machine, a
-// difference is only reported, and so is one between the state that this node had when it stopped and the one that it replays.
+// Finds machines that aren't deterministic, by comparing this node's state with its peers'. All nodes compute a checksum of their
+// state after the same instances, and send the newest one with their progress reports.
+//
+// If a majority of the voters agrees on a checksum that isn't this node's, its answers would be wrong, so it stops serving and
+// copies their state (checkpoints/state-repair.ts). Other differences are only logged, because they don't show which state is
+// right:
+//
+// - No checksum has a majority.
+// - The two nodes run different versions of a machine.
+// - Replaying the log after a restart gives a different state from the one that this node had when it stopped.
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { quorumOf, votersOf } from '../../../core/membership.js';
 import type { MachineDigest } from '../../../state/snapshot/state-snapshots.js';
@@ -16,6 +22,7 @@ type Uses = Pick<GroupComponents, 'clock' | 'loop' | 'replicated' | 'self' | 'tr
 /** A checksum is computed after instances whose id is a multiple of this. */
 export const SUM_EVERY_INSTANCES = 64;
 const SUMS_KEPT = 128;
+/** Variable with the digests at the last clean stop. See Stopped. */
 export const STOPPED_VARIABLE = 'stopped';
 
 /** The digests of the user's machines when the last process stopped. */
@@ -27,22 +34,24 @@ interface Stopped {
   readonly digests: readonly MachineDigest[];
 }
 
-/** The nodes with the state that a majority of the voters has, or null if no state has a majority. */
+/** Whose state a majority of the voters has, or null if no state has a majority. */
 type Majority = 'mine' | 'theirs' | null;
 
 export class CorruptionCheck {
   readonly #group: Uses;
   readonly #health: GroupHealth;
   /** This node's checksums, oldest first. */
-  readonly #own = new Map<InstanceId, StateSum>();
+  readonly #ownSums = new Map<InstanceId, StateSum>();
   /** Checksums of the peers, including those for instances that are not applied here yet. */
-  readonly #reported = new Map<InstanceId, Map<NodeId, StateSum>>();
-  /** Differences that were traced already; traced again only when a majority emerges. */
+  readonly #peerSums = new Map<InstanceId, Map<NodeId, StateSum>>();
+  /**
+   * The instances whose difference was logged, with the majority at that time. It's only logged again if the majority changes.
+   */
   readonly #traced = new Map<InstanceId, Majority>();
-  /** The last difference to another version that was traced, by peer. */
+  /** The last difference that was logged for each peer with other versions of the machines. */
   readonly #acrossVersions = new Map<NodeId, string>();
   #stopped: Stopped | null = null;
-  /** After how many instances the states of two nodes differed. */
+  /** Number of differences that this process has found. */
   differences = 0;
 
   constructor(group: Uses, health: GroupHealth) {
@@ -52,7 +61,7 @@ export class CorruptionCheck {
 
   /** The newest checksum of this node, or null. */
   get newest(): StateSum | null {
-    return [...this.#own.values()].at(-1) ?? null;
+    return [...this.#ownSums.values()].at(-1) ?? null;
   }
 
   /** Must be called before the log is replayed. */
@@ -65,12 +74,15 @@ export class CorruptionCheck {
     if (instance % SUM_EVERY_INSTANCES !== 0) return;
     const digests = this.#digests(instance);
     if (digests === null) return;
-    this.#own.set(instance, { instance, sum: this.#group.replicated.snapshots.digest(digests), digests });
-    dropOldest(this.#own);
+    this.#ownSums.set(instance, { instance, sum: this.#group.replicated.snapshots.digest(digests), digests });
+    dropOldest(this.#ownSums);
     this.#compare(instance);
   }
 
-  /** Returns what the next process must get when it replays the log with its code, or null if there is nothing to compare. */
+  /**
+   * The digests to store when this node stops, which the next process must reproduce when it replays the log. Null if there's
+   * nothing to compare.
+   */
   get stopped(): Stopped | null {
     const { applied, codeVersions, metadata } = this.#group.replicated;
     if (codeVersions.size === 0 || this.#health.isCorrupt) return null;
@@ -90,7 +102,10 @@ export class CorruptionCheck {
     }
   }
 
-  /** After a deploy, all nodes may have the same wrong state, so only the former process can tell. */
+  /**
+   * Compares the replayed state with the one at the last stop. If a deploy changes what old commands do, every node replays them
+   * the same wrong way, so comparing with peers would find nothing.
+   */
   #compareWithStopped({ version: instance, checksum, digests }: Stopped): void {
     if (checksum !== this.#group.replicated.metadata.checksum) return;
     const pairs = pairsOf({ digests: this.#digests(instance) ?? [] }, { digests });
@@ -103,23 +118,27 @@ export class CorruptionCheck {
 
   heard(peer: NodeId, state: StateSum): void {
     const { instance } = state;
-    const reported = this.#reported.get(instance) ?? new Map<NodeId, StateSum>();
+    const reported = this.#peerSums.get(instance) ?? new Map<NodeId, StateSum>();
     reported.set(peer, state);
-    this.#reported.set(instance, reported);
-    dropOldest(this.#reported);
+    this.#peerSums.set(instance, reported);
+    dropOldest(this.#peerSums);
     this.#compare(instance);
   }
 
-  /** Called when a checkpoint has replaced the state. The checksums are those of the former one. */
+  /** Called when a checkpoint has replaced the state, which makes this node's checksums obsolete. */
   stateReplaced(): void {
-    this.#own.clear();
+    this.#ownSums.clear();
   }
 
+  /**
+   * Compares the checksums of one instance. Called whenever one is added, because this node's can come before or after its
+   * peers'.
+   */
   #compare(instance: InstanceId): void {
-    const mine = this.#own.get(instance);
+    const mine = this.#ownSums.get(instance);
     if (mine === undefined) return;
     const reported = new Map<NodeId, StateSum>();
-    for (const [peer, theirs] of this.#reported.get(instance) ?? []) {
+    for (const [peer, theirs] of this.#peerSums.get(instance) ?? []) {
       if (pairsOf(mine, theirs).every(([own, other]) => own.version === other.version)) reported.set(peer, theirs);
       else this.#compareVersions(peer, mine, theirs);
     }
@@ -146,10 +165,13 @@ export class CorruptionCheck {
       fields: { instance, peer, machines: machines.join(', ') || null, ...sums, majority },
     });
     if (majority !== 'theirs' || !this.#health.isRunning) return;
-    this.#differs({ version: instance, machines, ...sums, peers: votersWith(theirs) });
+    this.#startRepair({ version: instance, machines, ...sums, peers: votersWith(theirs) });
   }
 
-  /** Another version may hold the same state in another form, so neither node is known to be wrong. */
+  /**
+   * Warns of a difference from a peer with other versions of the machines. Another version might hold the same state in another
+   * form, so neither node is known to be wrong.
+   */
   #compareVersions(peer: NodeId, mine: StateSum, theirs: StateSum): void {
     const { replicated, tracker, trace } = this.#group;
     const differing = pairsOf(mine, theirs).filter(
@@ -167,7 +189,8 @@ export class CorruptionCheck {
     trace({ name: 'state-differs', level: 'warn', fields: { instance: mine.instance, peer, machines, detail } });
   }
 
-  #differs(found: Pick<Difference, 'version' | 'machines' | 'mine' | 'theirs' | 'peers'>): void {
+  /** Takes this node out of service until its state is replaced. Without snapshots it can't be, so the group halts. */
+  #startRepair(found: Pick<Difference, 'version' | 'machines' | 'mine' | 'theirs' | 'peers'>): void {
     const { replicated, clock, tracker } = this.#group;
     if (replicated.machineWithoutSnapshot !== null) {
       const machine = replicated.machineWithoutSnapshot;

@@ -1,21 +1,24 @@
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 
-/** Says that a majority of the voters has another state than this node. It is the evidence that the store keeps. */
+/**
+ * Records that a majority of the voters has a different state from this node. The store keeps it across restarts, and as
+ * evidence.
+ */
 export interface Difference {
-  /** The group that this is about. */
+  /** The group's gid when the difference was found. */
   readonly gid: string | null;
   /** The instance after which the states were compared. */
   readonly version: InstanceId;
   /** Names of the machines whose state differs. */
   readonly machines: readonly string[];
-  /** Checksums of the whole state. */
+  /** Checksums of the whole state, on this node and on the majority. */
   readonly mine: number;
   readonly theirs: number;
   /** Voters that have the majority's state. */
   readonly peers: readonly NodeId[];
   /** When this was noticed, ISO 8601. */
   readonly at: string;
-  /** The instance whose state has replaced this node's, or null. */
+  /** The instance of the checkpoint that has replaced this node's state, or null until then. */
   readonly replacedAt: InstanceId | null;
 }
 
@@ -25,7 +28,7 @@ export const DIFFERENCE_VARIABLE = 'difference';
 /** Returns the stored difference if this node still has the wrong state, or null. */
 export function differenceIn(variables: ReadonlyMap<string, string>, gid: string | null): Difference | null {
   const difference = JSON.parse(variables.get(DIFFERENCE_VARIABLE) ?? 'null') as Difference | null;
-  // After `paxmesh recover`, this node's state is that of a new cluster.
+  // A difference under another gid no longer counts, because `paxmesh recover` has made this node's state the right one.
   return difference?.gid === gid && difference.replacedAt === null ? difference : null;
 }
 

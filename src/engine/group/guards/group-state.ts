@@ -2,12 +2,12 @@
 import type { ErrorCode } from '../../errors.js';
 import type { Difference } from './difference.js';
 
-/** These states last until an event ends them. */
+/** A phase is a state that is set by an event, and lasts until the next one. */
 export type Phase =
   | { readonly name: 'running' }
   | { readonly name: 'loading' | 'fenced' | 'halted' | 'moved' | 'removed'; readonly detail: string }
   | { readonly name: 'repairing'; readonly detail: string; readonly difference: Difference }
-  /** With a difference, the repair continues when the store is back. */
+  /** If the store fails during a repair, `difference` is kept, so that the repair continues when the store is back. */
   | { readonly name: 'store-away'; readonly detail: string; readonly difference: Difference | null };
 
 /** A running group can also be in a state that only lasts as long as its cause. */
@@ -22,7 +22,10 @@ interface Answers {
   readonly check: 'store' | 'log' | null;
   /** Whether local reads get this node's state. */
   readonly showsState: boolean;
-  /** Whether another node proposes for this one, and reports the outcomes. */
+  /**
+   * Whether proposals are forwarded to another node, which must report their outcomes, because this node can't learn them from
+   * its log.
+   */
   readonly passesOn: boolean;
 }
 
@@ -40,10 +43,13 @@ export const ANSWERS: Readonly<Record<Exclude<GroupState['name'], 'running'>, An
   repairing: { code: 'halted', check: 'log', showsState: false, passesOn: false },
   // The log or the state is wrong, or this build can't read it.
   halted: { code: 'halted', check: 'log', showsState: false, passesOn: false },
-  // This node has deleted its copy, and waits for a checkpoint.
+  // This node has deleted its copy, or only has the log from before a recovery, and hasn't caught up yet.
   rejoining: { code: 'catching-up', check: null, showsState: true, passesOn: false },
+  // This node isn't in the member list.
   outside: { code: 'not-a-member', check: null, showsState: true, passesOn: false },
+  // The group has moved to other servers.
   moved: { code: 'catching-up', check: null, showsState: true, passesOn: false },
+  // The group was removed from the cluster.
   removed: { code: 'group-not-found', check: null, showsState: true, passesOn: false },
 };
 

@@ -1,7 +1,19 @@
-// Remembers about the stores of peers how often each was opened, and which promise and votes it had when it last
-// answered. If a peer returns with less, it runs on an old copy of its disk, or has lost writes. It may then have
-// forgotten votes, so it must not vote until it is readmitted. When two nodes connect, each tells the other what it
-// remembers, before sending anything that the other could vote for.
+// Detects a node that runs on an old copy of its store, or whose disk has lost acknowledged writes. Such a store is consistent
+// and has the right identity, so the node can't notice anything by itself, but it might have forgotten promises and votes.
+//
+// Each node therefore remembers a position for each peer's store: the highest promise and instance that it has seen from that
+// peer, and the store's epoch, which counts how often it was opened. When two nodes connect, each tells the other what it
+// remembers about it. A node whose store has less than that stops voting until it's readmitted.
+//
+// The epoch helps when the peer was away for the last votes. But a copy that is started often enough reaches the same epoch, so
+// each epoch is paired with the origin, the id of the process that opened the store:
+//
+//     the store:   epoch 3, origin p --+--> epoch 4, origin q      a peer remembers (4, q)
+//                                      |
+//     a copy:                          +--> epoch 4, origin r      its own epoch 4 has another origin, so it's a copy
+//
+// Until a peer's report has arrived, this node ignores that peer's messages about votes and reads (`mayUse`). Otherwise it could
+// cast a contradicting vote before it finds out. The check is best effort, because it needs a peer that has seen what was lost.
 import { type Ballot, compareBallots, maxBallot, NO_BALLOT } from '../../../core/ballot.js';
 import type { InstanceId, NodeId, StoreId } from '../../../core/ids.js';
 import type { Message } from '../../../core/message.js';
@@ -23,7 +35,7 @@ const OPENINGS_KEPT = 50;
 
 interface KnownPeer extends Position {
   readonly store: StoreId;
-  /** How large the state may get there. It must not get larger while the peer is down. */
+  /** The peer's limit for the size of the state. It's stored, because it also applies while the peer is down. */
   readonly stateBytesMax: number;
 }
 
@@ -42,9 +54,9 @@ export class PeerPositions {
   readonly #reported = new Set<NodeId>();
   /** The last instance in the store when it was opened. */
   #loadedThrough: InstanceId = -1;
-  /** By epoch, the origins of the processes that have opened this store. An old copy has others for the epochs that came after it. */
+  /** The origins of the processes that have opened this store, by epoch. */
   #origins: Readonly<Record<number, string>> = {};
-  /** The store does not contain the current origin yet. */
+  /** Whether this process's origin still has to be written to the store. */
   #isNewOpening = false;
 
   constructor(group: Uses, events: Events) {
@@ -52,7 +64,10 @@ export class PeerPositions {
     this.#events = events;
   }
 
-  /** Called after the store was read. `json`: the variable, if it exists. */
+  /**
+   * Called after the store was read, with PEERS_VARIABLE if it exists, and the last instance that the store has voted for or
+   * learned.
+   */
   loaded(json: string | undefined, through: InstanceId): void {
     this.#loadedThrough = through;
     const { peers = {}, origins = {}, reports = [] } = json === undefined ? {} : (JSON.parse(json) as Partial<Saved>);
@@ -74,8 +89,9 @@ export class PeerPositions {
   }
 
   /**
-   * Returns whether a message may be used. Until its sender has reported what it remembers about this node, the message
-   * could lead to a vote that contradicts a forgotten one, or to a read that misses it. The report can get lost, so this node requests it again.
+   * Returns whether a message may be used. Until its sender has reported what it remembers about this node, the message could
+   * lead to a vote that contradicts a forgotten one, or to a read that misses such a vote. The report can get lost, so each
+   * refused message requests it again.
    */
   mayUse(from: NodeId, { type }: Pick<PeerMessage, 'type'>): boolean {
     // Chosen values are safe to learn, and to teach.
@@ -85,13 +101,14 @@ export class PeerPositions {
     return false;
   }
 
+  /** Handles a `position` message: checks this node's store against what the peer remembers, and records the peer's epoch. */
   received(from: PeerHello, report: PositionReport): void {
     const { epoch, origin, known, hasLostVotes, ask, stateBytesMax, machines, reports } = report;
     this.#reported.add(from.id);
     this.#group.tracker.reportedLostVotes(from.id, hasLostVotes);
     this.#group.reports.heard(from, epoch, machines);
     const hasNews = this.#group.reports.learned(reports);
-    if (known !== null && this.#hasLess(known)) {
+    if (known !== null && this.#isStoreOlderThan(known)) {
       this.#events.lostVotes(
         `${from.id} remembers votes that are missing from the store of this node, so the store is an old copy or has lost writes`,
       );
@@ -99,7 +116,7 @@ export class PeerPositions {
     }
     if (ask) this.#report(from.id, false);
     this.#group.memory.heard(from.id, stateBytesMax);
-    const before = this.#known(from.id, from.store);
+    const before = this.#positionOf(from.id, from.store);
     if (before !== null && before.epoch >= epoch) {
       if (hasNews) this.save(true);
       return;
@@ -109,14 +126,14 @@ export class PeerPositions {
     this.save(true);
   }
 
-  /** Reads from an answer what its sender had on its disk. */
+  /** Advances the sender's position. A node only sends these messages when what they say is on its disk. */
   heard(from: NodeId, message: Message): void {
-    if (message.type === 'accepted') this.#raise(from, message.ballot, message.instance);
-    else if (message.type === 'promised') this.#raise(from, message.ballot, -1);
-    else if (message.type === 'ask') this.#raise(from, NO_BALLOT, message.open - 1);
+    if (message.type === 'accepted') this.#advance(from, message.ballot, message.instance);
+    else if (message.type === 'promised') this.#advance(from, message.ballot, -1);
+    else if (message.type === 'ask') this.#advance(from, NO_BALLOT, message.open - 1);
   }
 
-  #raise(from: NodeId, promised: Ballot, through: InstanceId): void {
+  #advance(from: NodeId, promised: Ballot, through: InstanceId): void {
     const peer = this.#peers.get(from);
     if (peer === undefined || (through <= peer.through && compareBallots(promised, peer.promised) <= 0)) return;
     peer.promised = maxBallot(peer.promised, promised);
@@ -127,30 +144,35 @@ export class PeerPositions {
 
   #report(to: NodeId, ask: boolean): void {
     const { epoch, origin, loop, tracker, memory } = this.#group;
-    const known = this.#known(to, tracker.storeOf(to));
+    const known = this.#positionOf(to, tracker.storeOf(to));
     const hasLostVotes = tracker.lostVote !== null;
     const { reportedMax: stateBytesMax } = memory;
     const { reported: machines, others: reports } = this.#group.reports;
     loop.send(to, { type: 'position', epoch, origin, known, hasLostVotes, ask, stateBytesMax, machines, reports });
   }
 
-  /** A wiped peer has a new store, so information about the old one no longer applies. */
-  #known(id: NodeId, store: StoreId | null): KnownPeer | null {
+  /**
+   * Returns the position of this store of a peer, or null. A wiped peer has a new store, to which the old position doesn't apply.
+   */
+  #positionOf(id: NodeId, store: StoreId | null): KnownPeer | null {
     const peer = this.#peers.get(id);
     return peer?.store === store ? peer : null;
   }
 
-  /** Whether a peer knows more about this node than its own store. */
-  #hasLess(known: Position): boolean {
+  /** Returns whether a peer remembers an opening, a promise or a vote of this node that its store doesn't have. */
+  #isStoreOlderThan(known: Position): boolean {
     const { replica } = this.#group.loop;
     const { epoch, tracker } = this.#group;
     if (replica === null || tracker.lostVote !== null) return false;
     const through = Math.max(this.#loadedThrough, replica.acceptor.vote === null ? replica.open - 1 : replica.open);
-    const isOtherLife = known.epoch > epoch || (this.#origins[known.epoch] ?? known.origin) !== known.origin;
-    return isOtherLife || known.through > through || compareBallots(known.promised, replica.promised) > 0;
+    const isOtherOpening = known.epoch > epoch || (this.#origins[known.epoch] ?? known.origin) !== known.origin;
+    return isOtherOpening || known.through > through || compareBallots(known.promised, replica.promised) > 0;
   }
 
-  /** Positions of votes may be slightly outdated on disk, but names of processes must not. */
+  /**
+   * Writes PEERS_VARIABLE. Promises and votes can wait for a later flush, because an outdated position only detects less. A new
+   * epoch and origin need their own flush, because they're all that reveals an old copy to a peer that missed its last votes.
+   */
   save(needsFlush = this.#isNewOpening): void {
     const { loop, tracker, reports } = this.#group;
     loop.deadlines.clear('positions');

@@ -1,5 +1,6 @@
-// While the log grows, a node reports to its peers now and then how far it is, to which cluster it belongs, a checksum of its state,
-// and whether its store has space. That reveals members that lag, belong to another cluster, have another state, or are full.
+// While the log grows, a node sends its peers a `progress` message about once per second, with the end of its log, its gid, a
+// checksum of its state, and how much space it has. That reveals members that lag, belong to another cluster, have a different
+// state, or are full.
 import type { Millis } from '../../../core/ids.js';
 import { sharedMoment } from '../../loop/deadlines.js';
 import { ROOM, type Room } from '../../loop/store-capacity.js';
@@ -14,7 +15,10 @@ type Uses = Pick<
   'admission' | 'capacity' | 'logCache' | 'loop' | 'memory' | 'replicated' | 'self' | 'trace' | 'tracker' | 'transport'
 >;
 
-/** A report follows after this time, at the next moment that all groups share. */
+/**
+ * A report is sent at least this long after the news, at a moment that all groups share, so that the node wakes up once for all
+ * of them.
+ */
 const REPORT_MS = 500;
 
 export class ProgressReports {
@@ -27,9 +31,9 @@ export class ProgressReports {
     this.#corruptionCheck = corruptionCheck;
   }
 
-  /** Called when an instance was chosen, or there is other news. */
+  /** Schedules a report. Called when an instance was chosen, or something else in the report has changed. */
   advanced(now: Millis): void {
-    // The peers must stop proposing before this store has no room left.
+    // Report less space immediately, because the peers must stop proposing before this store is completely full.
     const isUrgent = this.#group.capacity.roomFor(0) < this.#reportedRoom;
     this.#group.loop.deadlines.setBy('progress', isUrgent ? now : sharedMoment(now + REPORT_MS, REPORT_MS));
   }
@@ -49,7 +53,8 @@ export class ProgressReports {
     const state = this.#corruptionCheck.newest;
     const room = this.#group.capacity.roomFor(0);
     this.#reportedRoom = room;
-    // The peers might propose nothing until they hear that there is space again.
+    // Keep reporting while space is short. The peers might propose nothing until they hear that there's space again, and then no
+    // commit would trigger a report.
     if (room < ROOM.all) this.advanced(now);
     const { lastChosen } = this.#group.logCache;
     const stateBytesMax = this.#group.memory.reportedMax;
@@ -73,8 +78,8 @@ export class ProgressReports {
     if (state !== null) this.#corruptionCheck.heard(id, state);
     const open = this.#group.loop.replica?.open ?? null;
     if (open === null || lastChosen < open) return;
-    // This node lags, and may not reach the node that counts majorities. The replica learns this from a request about
-    // an instance beyond its log.
+    // The peer is ahead. This node might be cut off from the proposer, and so never hear of new instances. An `ask` for an
+    // instance beyond its log tells the replica that it lags, and that this peer can teach it.
     this.#group.loop.input({ type: 'deliver', from: id, store, message: { type: 'ask', open: lastChosen + 1 } });
   }
 }
