@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { MemberView } from '../../src/engine/views.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
 
@@ -38,4 +39,31 @@ test('an expiry only makes an idle main commit more often in its last hour', asy
   };
   assert.ok((await commitsIn(10)) < 15);
   assert.ok((await commitsIn(10)) > 50);
+});
+
+test('a new voter that has missed the extensions of the lease waits until the lease has run out', async () => {
+  const cluster = await Cluster.start({ leaseMs: 10_000 });
+  const { master } = cluster;
+  const { members } = cluster.group(master);
+  await cluster.join('d');
+  await cluster.result(members.add({ id: 'd', url: 'http://d', role: 'observer' }));
+  cluster.isLost = ({ to, message }) => to === 'd' && message.type === 'extend-lease';
+  await cluster.run(30_000);
+  await cluster.until('d believes that the lease has ended', () => cluster.group('d').master.view().node === null);
+  const sent = cluster.sent.length;
+  await cluster.until('the lease is extended again', () =>
+    cluster.sent.slice(sent).some(({ message }) => message.type === 'lease-extended'),
+  );
+  await cluster.result(members.update('d', { role: 'voter' }));
+  const votes = ({ id, role }: MemberView) => id === 'd' && role === 'voter';
+  await cluster.until('d votes', () => cluster.group('d').members.list().members.some(votes));
+
+  // The master can't renew its lease, but rightly relies on the last extension.
+  cluster.isLost = ({ from }) => from === master;
+  const masters = () => [...cluster.ids, 'd'].filter((id) => cluster.group(id).master.view().self);
+  for (let ms = 0; ms < 20_000; ms += 100) {
+    await cluster.run(100);
+    assert.ok(masters().length <= 1, `${masters().join(' and ')} are both master`);
+  }
+  assert.equal(masters().filter((id) => id !== master).length, 1);
 });

@@ -14,7 +14,7 @@ interface Uses
   extends Pick<
     GroupComponents,
     | ('changes' | 'clock' | 'groupsChanged' | 'id' | 'lease' | 'loop' | 'masterCounts' | 'membersChanged')
-    | ('name' | 'placement' | 'replicated' | 'reports' | 'self' | 'time' | 'trace' | 'tracker')
+    | ('name' | 'replicated' | 'reports' | 'self' | 'time' | 'trace' | 'tracker')
   > {
   readonly copyTracker: CopyTracker;
 }
@@ -93,14 +93,14 @@ export class SystemChanges {
   }
 
   #updateMembers(): void {
-    const { changes, clock, lease, membersChanged, placement, replicated, reports, trace, tracker } = this.#group;
+    const { changes, clock, lease, membersChanged, replicated, reports, trace, tracker } = this.#group;
     const { membership } = replicated.membership;
     const { gid, version, members } = membership;
     const former = tracker.current;
     reports.membersChanging(membership);
     tracker.changed(membership);
     this.#group.copyTracker.membersChanged(former);
-    if (placement !== null) lease.membersChanged(clock.now());
+    lease.membersChanged(clock.now());
     // If this node has lost its vote after its lease ran out by its own clock, the others still honor that lease. Release it,
     // because a leaving server waits for the next master's first entry. A lease that still lasts is handed over by
     // tasks/master-tasks.ts.
