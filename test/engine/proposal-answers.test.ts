@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { PaxmeshError } from '../../src/engine/errors.js';
 import { committedOf, proposalStateOf } from '../../src/engine/group/proposals/answers.js';
 import type { CommandResult } from '../../src/engine/group/proposals/proposal.js';
-import type { CommandOutcome } from '../../src/state/outcome.js';
+import type { CommandOutcome, NotApplied } from '../../src/state/outcome.js';
 
 const done: CommandOutcome = { applied: true, result: null };
 const failed: CommandOutcome = { applied: false, code: 'precondition-failed', reason: 'another master' };
@@ -42,6 +42,14 @@ describe('the answer to a proposal', () => {
     const again = errorOf(() => committedOf([at(9, 0, repeatOf(at(4, 1, failed)))]));
     assert.deepEqual([first.code, first.details, first.message], [again.code, again.details, again.message]);
     assert.deepEqual([first.replayed, again.replayed], [false, true]);
+  });
+
+  it('has an unknown outcome if the refusal has left the idempotency key unused', () => {
+    const outcomeOf = (code: NotApplied['code']) =>
+      errorOf(() => committedOf([at(4, 1, { applied: false, code, reason: 'no' })])).forKey().outcome;
+    for (const code of ['overloaded', 'unknown-machine', 'needs-upgrade'] as const)
+      assert.equal(outcomeOf(code), 'unknown', code);
+    assert.equal(outcomeOf('lock-held'), 'none');
   });
 
   it('has an unknown outcome when the first execution is inside an installed checkpoint', () => {
