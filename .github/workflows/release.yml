@@ -5,7 +5,18 @@ on:
     tags: ['v*']
 
 jobs:
+  # Nothing is published with a known vulnerability in a package that users install.
+  audit:
+    runs-on: ubuntu-latest
+    permissions: { contents: read }
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with: { node-version: 24 }
+      - run: npm audit --omit=dev
+
   packages:
+    needs: audit
     runs-on: ubuntu-latest
     # npm signs which commit and which run built the packages.
     permissions: { contents: read, id-token: write }
@@ -19,6 +30,7 @@ jobs:
 
   # On a runner of each architecture, because Node.js can crash when it is emulated.
   image:
+    needs: audit
     strategy:
       matrix:
         include: [{ arch: amd64, runner: ubuntu-latest }, { arch: arm64, runner: ubuntu-24.04-arm }]
