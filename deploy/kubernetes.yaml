@@ -1,14 +1,4 @@
 # Three nodes. docs/operations/kubernetes.md says how to create the secret, and which image to set.
-apiVersion: v1
-kind: Service
-metadata: { name: paxmesh-peers }
-spec:
-  clusterIP: None
-  # The nodes must reach each other before any of them is ready.
-  publishNotReadyAddresses: true
-  selector: { app: paxmesh }
-  ports: [{ port: 7001 }]
----
 # Clients use this service, which leads only to nodes that are ready.
 apiVersion: v1
 kind: Service
@@ -16,6 +6,40 @@ metadata: { name: paxmesh }
 spec:
   selector: { app: paxmesh }
   ports: [{ port: 7001 }]
+---
+# The nodes reach each other through one service for each pod, even before they're ready. Its address stays the same when the pod is
+# replaced. The pod's own DNS name would point to the old pod for as long as it's cached, which delays each restart by up to 30 seconds.
+# There are enough of them for five replicas.
+apiVersion: v1
+kind: Service
+metadata: { name: paxmesh-0 }
+spec: { selector: { statefulset.kubernetes.io/pod-name: paxmesh-0 }, ports: [{ port: 7001 }], publishNotReadyAddresses: true }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: paxmesh-1 }
+spec: { selector: { statefulset.kubernetes.io/pod-name: paxmesh-1 }, ports: [{ port: 7001 }], publishNotReadyAddresses: true }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: paxmesh-2 }
+spec: { selector: { statefulset.kubernetes.io/pod-name: paxmesh-2 }, ports: [{ port: 7001 }], publishNotReadyAddresses: true }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: paxmesh-3 }
+spec: { selector: { statefulset.kubernetes.io/pod-name: paxmesh-3 }, ports: [{ port: 7001 }], publishNotReadyAddresses: true }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: paxmesh-4 }
+spec: { selector: { statefulset.kubernetes.io/pod-name: paxmesh-4 }, ports: [{ port: 7001 }], publishNotReadyAddresses: true }
+---
+# The headless service that a StatefulSet needs. Its name resolves to all pods, which is useful for scraping their metrics.
+apiVersion: v1
+kind: Service
+metadata: { name: paxmesh-peers }
+spec: { clusterIP: None, selector: { app: paxmesh }, ports: [{ port: 7001 }], publishNotReadyAddresses: true }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -52,13 +76,10 @@ spec:
           envFrom: [{ secretRef: { name: paxmesh } }]
           env:
             - { name: PAXMESH_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: PAXMESH_URL_ADVERTISED, value: 'http://$(PAXMESH_NODE).paxmesh-peers:7001' }
+            - { name: PAXMESH_URL_ADVERTISED, value: 'http://$(PAXMESH_NODE):7001' }
             # These pods create the cluster. Later ones ask them to join, so keep the list when you change `replicas`.
             - name: PAXMESH_MEMBERS
-              value: >-
-                paxmesh-0=http://paxmesh-0.paxmesh-peers:7001,
-                paxmesh-1=http://paxmesh-1.paxmesh-peers:7001,
-                paxmesh-2=http://paxmesh-2.paxmesh-peers:7001
+              value: paxmesh-0=http://paxmesh-0:7001,paxmesh-1=http://paxmesh-1:7001,paxmesh-2=http://paxmesh-2:7001
           # A rollout waits while another member is down, because stopping this one could cost the majority. A pod that cannot
           # serve itself stops immediately. The pause gives clients and services time to notice that the pod is leaving.
           lifecycle: { preStop: { exec: { command: [sh, -c, paxmesh status --wait 1h --others; sleep 5] } } }

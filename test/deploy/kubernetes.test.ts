@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import type { Deployment, StatefulSet } from 'kubernetes-types/apps/v1.js';
+import type { Service } from 'kubernetes-types/core/v1.js';
 import { parseAllDocuments } from 'yaml';
 import { loadConfig } from '../../src/node/config/config.js';
 
@@ -16,7 +17,7 @@ interface Manifest {
   readonly kind: string;
 }
 
-const texts = ['kubernetes.yaml', 'kubernetes.pool.yaml'].map((file) =>
+const texts = ['kubernetes.yaml', 'kubernetes.pool.yaml', 'kubernetes.offline.yaml'].map((file) =>
   readFileSync(join(ROOT, 'deploy', file), 'utf8'),
 );
 const manifests = parseAllDocuments(texts.join('---\n')).map((document) => {
@@ -43,7 +44,7 @@ test('the manifests have only members that Kubernetes knows, with values of the 
   }
 });
 
-test('a node accepts the settings of each pod, and is one of the members', () => {
+test('a node accepts the settings of each pod, and is a member whose address outlives the pod', () => {
   const set = manifests.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
   const [container] = set.spec?.template.spec?.containers ?? [];
   const [, , ...flags] = container?.args ?? [];
@@ -60,6 +61,10 @@ test('a node accepts the settings of each pod, and is one of the members', () =>
     const { node, urlAdvertised, members } = loadConfig(env, flags);
     assert.equal(node, name);
     assert.equal(members.find(({ id }) => id === name)?.url, urlAdvertised);
+    const services = manifests.filter(({ kind }) => kind === 'Service') as Service[];
+    const { spec } = services.find(({ metadata }) => metadata?.name === new URL(urlAdvertised).hostname) ?? {};
+    assert.deepEqual(spec?.selector, { 'statefulset.kubernetes.io/pod-name': name });
+    assert.deepEqual([spec.clusterIP, spec.publishNotReadyAddresses], [undefined, true]);
   }
 });
 
