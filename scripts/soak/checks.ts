@@ -55,6 +55,7 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
       minutes: 3,
       prepare: () => ({ KEY_LOAD_FACTOR: '10' }),
     },
+    { name: 'alerts', script: 'chaos', args: ['alerts'], minutes: 9 },
     { name: 'tests on a busy machine', script: 'test:busy', args: ['--runs', '1'], minutes: 5.5 },
     { name: 'release in Node.js 20, 22, 24', script: 'release:rehearse', args: ['--nodejs', '20,22,24'], minutes: 3.5 },
   ];

@@ -1,4 +1,5 @@
 // only in test:all
+// needs: faketime
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { IDS, Trial } from './trial.js';

@@ -1,4 +1,5 @@
 import { fail, print } from '../../scripts/program.js';
+import { clockFault } from './clocks.js';
 import { missingGo } from './history.js';
 import { Machines } from './machines.js';
 import { drawRounds, faultKinds } from './plan.js';
@@ -10,12 +11,13 @@ import { volumeFault } from './volume.js';
 const ROUNDS_PER_CLUSTER = 6;
 
 export const app = scenario({
-  summary: 'kills, pauses and disconnects the servers of an app, fills their disks and cuts their power',
+  summary:
+    'kills, pauses and disconnects the servers of an app, fills their disks, cuts their power and sets their clocks',
   description: `Runs three servers of an app, with a node in each. They use a state machine, consumers, locks, keys and streams, and clients
-write through all of them, while faults strike: kills, pauses, partitions, full disks and power cuts. Redis servers are killed,
-paused, disconnected and filled, too, and in namespaces, packets are delayed, reordered and dropped. After each round, all nodes
-must have the same log, with everything in it that was acknowledged, exactly once, and Porcupine must find an order of all calls
-that explains their answers. Full disks and power cuts need Linux and root.`,
+write through all of them, while faults strike: kills, pauses, partitions, full disks, power cuts, and wall clocks that jump by a
+year. Redis servers are killed, paused, disconnected and filled, too, and in namespaces, packets are delayed, reordered and dropped.
+After each round, all nodes must have the same log, with everything in it that was acknowledged, exactly once, and Porcupine must
+find an order of all calls that explains their answers. Needs faketime. Full disks and power cuts need Linux and root.`,
   defaults: {
     seed: 1,
     minutes: 10,
@@ -27,6 +29,8 @@ that explains their answers. Full disks and power cuts need Linux and root.`,
   },
   async run({ thinkMs, store, namespaces: hasNamespaces, withoutPorcupine, plantMistake: isStale }, run) {
     if (hasNamespaces && store === 'redis') fail('--namespaces only works with --store embedded');
+    const noClocks = clockFault();
+    if (noClocks !== null) fail(`this scenario sets the clocks of its servers: ${noClocks}`);
     const noGo = withoutPorcupine ? null : missingGo();
     if (noGo !== null) fail(noGo);
     const noVolumes = volumeFault();

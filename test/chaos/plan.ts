@@ -10,6 +10,8 @@ const NODES_MAX = {
   'full disk': 3,
   'power cut': 3,
   'lost disk': 1,
+  'clock set forward': 3,
+  'clock set back': 3,
   'Redis kill': 3,
   'Redis pause': 2,
   'Redis disconnect': 3,
@@ -70,6 +72,8 @@ function drawHoldMs(random: Random, kind: FaultKind, isLast: boolean): number {
   if (kind === 'long partition') return random.between(15_000, 40_000);
   // A bad link must last until connections time out.
   if (kind.includes('link')) return random.between(3000, 15_000);
+  // A process needs up to two seconds to notice that its clock was set.
+  if (kind.includes('clock')) return random.between(3000, 6000);
   // The last fault lasts longer than a lease.
   return isLast ? random.between(1500, 4000) : random.between(0, 1000);
 }

@@ -1,3 +1,4 @@
+import { alerts } from './alerts.js';
 import { app } from './app.js';
 import { memory } from './full-memory.js';
 import { full } from './full-store.js';
@@ -10,5 +11,5 @@ import { queue } from './queue.js';
 import type { Scenario } from './scenario.js';
 
 export const SCENARIOS: ReadonlyMap<string, Scenario> = new Map(
-  Object.entries({ app, values, ledger, queue, pool, servers, full, memory, life }),
+  Object.entries({ app, values, ledger, queue, pool, servers, full, memory, alerts, life }),
 );

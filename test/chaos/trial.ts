@@ -12,6 +12,7 @@ import { Load } from '../cluster/load.js';
 import { isolate } from '../cluster/network.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
 import { verify } from '../cluster/verify.js';
+import { WallClock } from './clocks.js';
 import { checkOrder, checkStates, readHistory, type State } from './history.js';
 import { Machines } from './machines.js';
 import type { Fault, FaultKind } from './plan.js';
@@ -22,8 +23,8 @@ import { type StoreKind, Stores } from './stores.js';
 export const IDS: readonly string[] = ['a', 'b', 'c'];
 
 const APP = join(import.meta.dirname, 'app-server.js');
-/** How far the clocks of the servers are from the right time. */
-const CLOCKS_MS: Readonly<Record<string, number>> = { a: 0, b: 3_600_000, c: -3_600_000 };
+/** How far the servers' wall clocks are from the true time, even without a fault. */
+const CLOCK_OFFSETS: Readonly<Record<string, string>> = { a: '+0', b: '+1h', c: '-1h' };
 const PROGRESS = 30;
 /** Values that use up, in two or three seconds, the 32 MB that a node has reserved before its disk is full. */
 const LARGE = { padding: 1_000_000, clients: 4, thinkMs: 200, timeoutMs: 1000 };
@@ -63,6 +64,7 @@ export class Trial {
   readonly directory: string;
   readonly cluster: Cluster;
   readonly #stores: Stores;
+  readonly #clocks: ReadonlyMap<string, WallClock>;
   readonly #loads: Load[] = [];
   readonly #numbers: readonly NumberLoad[];
   readonly #followers: readonly FeedFollower[];
@@ -73,10 +75,17 @@ export class Trial {
   /** Number of calls that the app has recorded. */
   operations = 0;
 
-  private constructor(directory: string, stores: Stores, cluster: Cluster, options: TrialOptions) {
+  private constructor(
+    directory: string,
+    stores: Stores,
+    clocks: ReadonlyMap<string, WallClock>,
+    cluster: Cluster,
+    options: TrialOptions,
+  ) {
     this.directory = directory;
     this.#options = options;
     this.#stores = stores;
+    this.#clocks = clocks;
     this.cluster = cluster;
     this.#numbers = [SUM, REGISTER].map((number) => new NumberLoad(number, cluster.urls, options.thinkMs));
     this.#followers = cluster.nodes.map(({ url }, index) => {
@@ -97,10 +106,13 @@ export class Trial {
       ...(thinkMs !== undefined && { THINK_MS: String(thinkMs) }),
       ...(isStale && { STALE: 'yes' }),
     };
-    const envOf = (id: string) => ({ PAXMESH_STORE: stores.urlOf(id), CLOCK_MS: String(CLOCKS_MS[id]) });
+    const clocks = new Map(
+      Object.entries(CLOCK_OFFSETS).map(([id, offset]) => [id, new WallClock(join(directory, `${id}.clock`), offset)]),
+    );
+    const envOf = (id: string) => ({ PAXMESH_STORE: stores.urlOf(id), ...clocks.get(id)?.settings });
     const network = hasNamespaces ? await Machines.start(IDS) : null;
     const cluster = await Cluster.make({ chaos: true, network, env, envOf, program: [APP] });
-    const trial = new Trial(directory, stores, cluster, options);
+    const trial = new Trial(directory, stores, clocks, cluster, options);
     try {
       cluster.startAll();
       await cluster.untilReady();
@@ -211,6 +223,8 @@ export class Trial {
     else if (kind.endsWith('partition')) for (const id of ids) isolate(network, id, others);
     else if (kind === 'cut link') for (const id of ids) isolate(network, id, [nextOf(id)]);
     else if (kind === 'one-way cut') for (const id of ids) for (const other of others) network.stop(id, other);
+    else if (kind === 'clock set forward') for (const id of ids) this.#clocks.get(id)?.set('+365d');
+    else if (kind === 'clock set back') for (const id of ids) this.#clocks.get(id)?.set('-365d');
     else if (kind === 'full disk') for (const id of ids) stores.fillDisk(id);
     else if (kind === 'Redis kill') for (const id of ids) await stores.killRedis(id);
     else if (kind === 'Redis pause') for (const id of ids) stores.pauseRedis(id);
@@ -243,6 +257,7 @@ export class Trial {
 
   async #heal(): Promise<void> {
     this.cluster.network?.heal();
+    for (const [id, offset] of Object.entries(CLOCK_OFFSETS)) this.#clocks.get(id)?.set(offset);
     for (const node of this.cluster.nodes) {
       if (this.#killed.has(node)) await node.untilExit();
       else assert.ok(node.isRunning, `${node.id} has ended by itself: ${node.stderr}`);

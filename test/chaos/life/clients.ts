@@ -4,15 +4,19 @@ import assert from 'node:assert/strict';
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import { type Lock, Paxmesh } from '../../../packages/client/src/index.js';
 import type { Random } from '../../../src/core/random.js';
+import type { GroupStatus } from '../../../src/engine/views.js';
 import { Ledger, runConsumers, SHORT_RETENTION, throwUnlessOutage } from '../../cluster/ledger.js';
 import { eventually, pause } from '../../cluster/node-process.js';
 import { ValueHistory } from '../value-history.js';
+import { placeOrder, sumOrders, verifyOrders } from './orders.js';
 
 /** A call that takes longer fails the run. */
 const TIMEOUT_MS = 180_000;
 const KEYS = 100;
 /** Long runs write more slowly to the archive, so that all of it fits into a store. */
 const ARCHIVE_VALUES_MAX = 60_000;
+/** More than an order adds to the log, with its timer, its two events and the batches that handle them. */
+const ORDER_BYTES = 12_000;
 const RETENTIONS = {
   main: { keepInstances: 5000, keepDays: 0 },
   archive: { keepDays: 3650, keepBytes: Number.MAX_SAFE_INTEGER },
@@ -39,6 +43,7 @@ export class Clients {
   readonly #acknowledged: Acknowledged;
   readonly #lockedCounts = new Set<number>();
   #followed = 0;
+  #orders = 0;
   #visits = 0;
   #lastLock: Lock | null = null;
 
@@ -58,7 +63,8 @@ export class Clients {
     const { transfers, deletions } = this.#ledger.counts;
     return (
       `${acknowledged} values (${ofStreams} in streams; ${refused} more refused, ${unknown} unknown), ${commands} commands, ` +
-      `${keyWrites} writes of keys, ${lockedWrites} writes under a lock, ${transfers + deletions} transfers, ${this.#visits} visits`
+      `${keyWrites} writes of keys, ${lockedWrites} writes under a lock, ${transfers + deletions} transfers, ` +
+      `${this.#orders} orders with two events each, ${this.#visits} visits`
     );
   }
 
@@ -77,7 +83,11 @@ export class Clients {
 
   /** Runs the consumers and a follower of the machine. Only settles if one of them fails. */
   async read(): Promise<void> {
-    await Promise.all([runConsumers(this.#bank, this.#random, () => pause(100)), this.#follow()]);
+    await Promise.all([
+      runConsumers(this.#bank, this.#random, () => pause(100)),
+      sumOrders(this.#bank),
+      this.#follow(),
+    ]);
   }
 
   /** Runs the writers until `signal` fires, which is expected after `durationMs`. The busiest ones pause for `thinkMs` on average. */
@@ -96,6 +106,7 @@ export class Clients {
       repeat(10 * archivePauseMs, () => ledger.deposit(bank)),
       repeat(thinkMs, () => this.#command()),
       repeat(3 * thinkMs, () => this.#writeKey()),
+      repeat(5 * thinkMs, () => this.#placeOrder()),
       repeat(5 * thinkMs, () => archive.read(this.#anyUrl)),
       repeat(15 * thinkMs, () => this.#visit()),
       repeat(15 * thinkMs, () => ledger.fill(bank, `${this.#anyUrl}/v1/groups/bank`)),
@@ -115,11 +126,12 @@ export class Clients {
   /** Returns a function that checks that another cluster has everything that was acknowledged until now. */
   remember(): (urls: readonly string[]) => Promise<void> {
     const expected = { ...this.#acknowledged, archive: this.#acknowledged.archive.copy() };
-    const ledger = this.#ledger.copy();
+    const [ledger, orders] = [this.#ledger.copy(), this.#orders];
     return async (urls) => {
       await this.#compare(urls, expected);
       const copy = new Paxmesh({ urls, group: 'bank', timeoutMs: TIMEOUT_MS });
-      await Promise.race([ledger.verify(copy), runConsumers(copy, this.#random, () => pause(0))]);
+      const verifying = Promise.all([ledger.verify(copy), verifyOrders(copy, orders)]);
+      await Promise.race([verifying, runConsumers(copy, this.#random, () => pause(0)), sumOrders(copy)]);
       await copy.close();
     };
   }
@@ -129,7 +141,14 @@ export class Clients {
     await this.#command(version);
     await this.#compare(this.#urls, this.#acknowledged);
     await this.#ledger.verify(this.#bank);
+    await verifyOrders(this.#bank, this.#orders);
     await eventually('the follower has all commands', () => this.#followed === this.#acknowledged.commands);
+  }
+
+  /** Returns the size of the values that the group `bank` has moved into pages. */
+  async movedBytes(): Promise<number> {
+    const status = (await (await fetch(`${this.#anyUrl}/v1/groups/bank`)).json()) as GroupStatus;
+    return status.movedBytes;
   }
 
   async #compare(urls: readonly string[], { archive, commands, keyWrites, lockedWrites }: Acknowledged): Promise<void> {
@@ -151,6 +170,12 @@ export class Clients {
     this.commitTimes.push(performance.now() - startedAt);
     assert.equal(result, next, 'the machine applies each command once');
     this.#acknowledged.commands = next;
+  }
+
+  async #placeOrder(): Promise<void> {
+    await this.#ledger.pace(this.#bank, ORDER_BYTES);
+    await placeOrder(this.#bank, this.#orders + 1);
+    this.#orders++;
   }
 
   async #follow(): Promise<void> {

@@ -10,6 +10,7 @@ import { isolate } from '../../cluster/network.js';
 import { CLI, eventually, type NodeProcess } from '../../cluster/node-process.js';
 import { SECRET, TestPool } from '../../cluster/pool.js';
 import type { RedisServer } from '../../redis-server.js';
+import { driftingClock } from '../clocks.js';
 import { Machines } from '../machines.js';
 import { Volume } from '../volume.js';
 
@@ -50,8 +51,10 @@ export interface Deployment {
 const GROUPS = ['main', 'archive', 'bank'];
 const SETTINGS: Settings = {
   PAXMESH_GROUPS: GROUPS.join(),
-  PAXMESH_MACHINES: join(import.meta.dirname, 'tally.js'),
+  PAXMESH_MACHINES: join(import.meta.dirname, 'state-machines.js'),
 };
+/** The veteran has the true time. The clocks of the next two servers drift almost as much as docs/limits.md allows. */
+const CLOCK_RATES = { b: 1.04, c: 0.96 };
 /** The same size as a volume. */
 const MAXMEMORY = '768mb';
 
@@ -65,7 +68,10 @@ export async function startWithFiles(ofVeteran: Settings): Promise<Deployment> {
     network,
     program: [CLI, 'serve', '--insecure'],
     env: { ...SETTINGS, PAXMESH_CLUSTER_SECRET: SECRET },
-    envOf: (node) => ({ PAXMESH_STORE: `embedded:${storeOf(node)}`, ...(node === 'a' && ofVeteran) }),
+    envOf: (node) => ({
+      PAXMESH_STORE: `embedded:${storeOf(node)}`,
+      ...(node === 'b' || node === 'c' ? driftingClock(CLOCK_RATES[node]) : ofVeteran),
+    }),
   });
   const veteran = cluster.node('a');
   return {
@@ -125,7 +131,9 @@ export async function startPool(ofVeteran: Settings): Promise<Deployment> {
   const holders = () => Promise.all(NODES.map((node) => pool.holderOf(node)));
   await eventually('the first process has a node', async () => (await holders()).includes(veteran));
   const veteranNode = NODES[(await holders()).indexOf(veteran)] as NodeId;
-  const servers = [veteran, ...(await pool.start(NODES.length, SETTINGS))] as const;
+  const servers: [NodeProcess, ...NodeProcess[]] = [veteran];
+  for (const clock of [...Object.values(CLOCK_RATES).map(driftingClock), {}])
+    servers.push(await pool.launch({ ...SETTINGS, ...clock }));
   return {
     directory: pool.directory,
     servers,

@@ -8,6 +8,7 @@ import { masterAt } from '../../cluster/cluster.js';
 import { paxmesh, type Ran } from '../../cluster/command.js';
 import { eventually, type NodeProcess, pause } from '../../cluster/node-process.js';
 import { readiness, urlsOf } from '../../cluster/pool.js';
+import { clockFault } from '../clocks.js';
 import { namespaceFault } from '../machines.js';
 import { type Run, scenario } from '../scenario.js';
 import { volumeFault } from '../volume.js';
@@ -28,15 +29,18 @@ const ALARMS =
 
 export const life = scenario({
   summary: 'keeps one cluster under load for hours, and checks that a server that is never restarted does not leak',
-  description: `Runs one cluster without a pause, while clients use the log, streams, consumers, keys, locks and a state machine. Servers are
-killed and cut off, stores crash, fill up and are lost, backups are restored into a second cluster, and deploys are rolled back.
-Each kind of incident happens at least once. One server, the veteran, is never restarted, and must not leak. At the end, every
-acknowledged value is compared, and compared again after all servers were killed and upgraded. The figures and plots go to
-dist/life-*. Needs Linux, root, iproute2 and gnuplot.`,
+  description: `Runs one cluster without a pause, while clients use the log, keys, locks, state machines with events and timers, streams
+whose old values are archived, and consumers with and without partitions. Servers are killed and cut off, stores crash, fill up and
+are lost, backups are restored into a second cluster, and deploys are rolled back. Each kind of incident happens at least once, and
+two servers have clocks that run 4% fast and slow. One server, the veteran, is never restarted, because a leak only shows in an old
+process. At the end, every acknowledged value is compared, and compared again after all servers were killed and upgraded. The figures
+and plots go to dist/life-*. Needs Linux, root, iproute2, faketime and gnuplot.`,
   defaults: { seed: 1, minutes: 120, thinkMs: 100, pool: false },
   async run({ seed, minutes, thinkMs, pool }, run) {
-    const obstacle = works('gnuplot') ? ((await namespaceFault()) ?? volumeFault()) : 'gnuplot is missing';
-    if (obstacle !== null) fail(`this scenario needs Linux, root, iproute2 and gnuplot: ${obstacle}`);
+    const obstacle = works('gnuplot')
+      ? (clockFault() ?? (await namespaceFault()) ?? volumeFault())
+      : 'gnuplot is missing';
+    if (obstacle !== null) fail(`this scenario needs Linux, root, iproute2, faketime and gnuplot: ${obstacle}`);
     const title = `${pool ? 'A pool on Redis' : 'Three servers with files'}, commit ${commit()}`;
     const output = join(import.meta.dirname, '..', '..', '..', pool ? 'life-pool' : 'life-files');
     const samples = new Samples(output);
@@ -146,6 +150,9 @@ class Life {
     await this.#clients.verify(2);
     checkLogs(this.#servers);
     this.#run.note('clients', this.#clients.summary);
+    const movedBytes = await this.#clients.movedBytes();
+    assert.ok(movedBytes > 0, 'old values of streams were moved into pages');
+    this.#run.note('moved into pages', `${(movedBytes / 1e6).toFixed(1)} MB`);
     this.#run.note('veteran', checkGrowth(this.#samples.all));
   }
 

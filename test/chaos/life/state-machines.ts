@@ -1,5 +1,7 @@
-// The state machine of the long life. The variable TALLY_VERSION selects the version that a server was deployed with.
+// The state machines of the soak test. The variable TALLY_VERSION selects the version of `tally` that a server was deployed with.
 import { defineMachine } from '../../../packages/client/src/index.js';
+
+export { orders } from './orders.js';
 
 const first = defineMachine({
   name: 'tally',

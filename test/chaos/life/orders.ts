@@ -1,0 +1,85 @@
+// A state machine with events and timers, and a partitioned consumer of its events. Each order is placed by a client and shipped by a
+// timer. The group's retention is short and no event is ever deleted, so all but the newest end up in the archive.
+import assert from 'node:assert/strict';
+import { isPaxmeshError } from '../../../packages/client/src/errors.js';
+import { type CommandContext, defineMachine, type Paxmesh } from '../../../packages/client/src/index.js';
+import { throwUnlessOutage } from '../../cluster/ledger.js';
+import { eventually } from '../../cluster/node-process.js';
+
+const STREAMS = 8;
+const SHIPPING_MS = 2000;
+const KINDS = ['placed', 'shipped'] as const;
+
+type Ship = { type: 'ship'; order: number };
+
+interface OrderEvent {
+  readonly kind: (typeof KINDS)[number];
+  readonly order: number;
+}
+
+const streamOf = (order: number): string => `order/${order % STREAMS}`;
+
+export const orders = defineMachine({
+  name: 'orders',
+  initial: () => ({ placed: 0, shipped: 0 }),
+  apply: {
+    place(state, _command: object, { append, setTimer }: CommandContext<Ship>) {
+      const order = ++state.placed;
+      append(streamOf(order), { kind: 'placed', order });
+      setTimer(String(order), SHIPPING_MS, { type: 'ship', order });
+      return order;
+    },
+    ship(state, { order }: Ship, { append }) {
+      state.shipped++;
+      append(streamOf(order), { kind: 'shipped', order });
+    },
+  },
+  query: (state) => state,
+});
+
+/** Places the order with this number, which must be the next one. */
+export async function placeOrder(paxmesh: Paxmesh, expected: number): Promise<void> {
+  const placing = paxmesh.machine(orders).propose({ type: 'place' });
+  const { result } = await placing.catch((error) => {
+    // On a full disk, a command can be applied long before its events are appended.
+    if (!isPaxmeshError(error, 'events-pending')) throw error;
+    return { result: error.details['result'] };
+  });
+  assert.equal(result, expected, 'the machine places each order once');
+}
+
+/** Adds up the orders' numbers for each kind of event, so that a skipped or repeated event changes a sum. */
+export function sumOrders(paxmesh: Paxmesh): Promise<void> {
+  const options = { streamPrefix: 'order/', partitions: 4, concurrency: 2, onError: throwUnlessOutage };
+  return paxmesh.consume<OrderEvent>('order-sums', options, (events, transaction) => {
+    for (const event of events) if (!event.deleted) transaction.add(`sum/${event.value.kind}`, event.value.order);
+  });
+}
+
+/** Checks all events and sums of a cluster that has placed at least this many orders. `sumOrders` must be running, but no writer. */
+export async function verifyOrders(paxmesh: Paxmesh, acknowledged: number): Promise<void> {
+  const { placed } = await paxmesh.machine(orders).read();
+  assert.ok(placed >= acknowledged, `the machine has ${placed} orders, but ${acknowledged} were acknowledged`);
+  const total = (placed * (placed + 1)) / 2;
+  for (const kind of KINDS) {
+    await eventually(`the consumer has all events of the kind ${kind}`, async () => {
+      return ((await paxmesh.kv.get<number>(`sum/${kind}`)) ?? 0) >= total;
+    });
+  }
+  await paxmesh.consumer('order-sums').reached();
+  assert.deepEqual(await paxmesh.machine(orders).read(), { placed, shipped: placed }, 'each timer fires once');
+  for (const kind of KINDS)
+    assert.equal((await paxmesh.kv.get(`sum/${kind}`)) ?? 0, total, 'the consumer handles each event once');
+
+  const all = Array.from({ length: placed }, (_, index) => index + 1);
+  for (const name of new Set(all.map(streamOf))) {
+    const { values } = await paxmesh.stream<OrderEvent>(name).read();
+    const expected = all.filter((order) => streamOf(order) === name);
+    const ordersOf = (kind: string) =>
+      values.filter(({ value }) => value.kind === kind).map(({ value }) => value.order);
+    assert.deepEqual(ordersOf('placed'), expected, `${name} has each order once, in order`);
+    // Timers that are due at the same time can fire in any order.
+    const shipped = ordersOf('shipped').sort((one, other) => one - other);
+    assert.deepEqual(shipped, expected, `${name} has each shipment once`);
+  }
+}
