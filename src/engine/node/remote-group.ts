@@ -1,5 +1,5 @@
-// A group that other nodes host, as a program in this process uses it. Calls go to a host. Whatever must be answered without
-// waiting comes from the host's last answer.
+// A proxy through which an app in this process uses a group that only other nodes host. Asynchronous methods are forwarded to a
+// host. Synchronous ones, such as `status`, answer from the views that came with a host's last reply, so they can be out of date.
 import type { InstanceId, Millis } from '../../core/ids.js';
 import { copyOf } from '../../state/copies.js';
 import type { GroupApi, ProgramGroup } from '../api.js';
@@ -11,10 +11,11 @@ import { sleep } from '../sleep.js';
 import type { CheckpointView, GroupStatus, MasterView, MembersView, RetentionView } from '../views.js';
 
 const SERVICE = 'group';
-/** Longest time that a host holds back its answer until the group changes. */
+/** Maximum duration of one long poll, in which a host delays its answer until the group has applied another instance. */
 const WAIT_MS_MAX: Millis = 1000;
 const RETRY_MS: Millis = 100;
 
+/** The views from which the synchronous methods answer. This has nothing to do with the snapshot of a state machine. */
 interface Snapshot {
   readonly status: GroupStatus;
   readonly members: MembersView;
@@ -27,7 +28,7 @@ type Component = 'proposals' | 'machines' | 'members' | 'master' | 'checkpoints'
 
 interface GroupCall {
   readonly name: string;
-  /** Null only asks for a snapshot, as soon as there is an instance after `after`. */
+  /** The method to call. Null makes this a long poll for a snapshot, which waits up to `waitMs` for an instance after `after`. */
   readonly method: readonly [component: Component, name: string, args: readonly unknown[]] | null;
   readonly after: InstanceId;
   readonly waitMs: Millis;
@@ -39,7 +40,7 @@ interface GroupAnswer {
   readonly snapshot: Snapshot | null;
 }
 
-/** Answers the calls of other nodes' programs. */
+/** Serves the calls of RemoteGroups on other nodes. `find` returns a group if this node answers for it. */
 export function serveGroups(calls: Calls, find: (name: string) => GroupApi | undefined): void {
   calls.serve<GroupCall>(SERVICE, async ({ name, method, after, waitMs }): Promise<GroupAnswer> => {
     const group = find(name);
@@ -49,7 +50,7 @@ export function serveGroups(calls: Calls, find: (name: string) => GroupApi | und
     const [component, called = '', args = []] = method ?? [];
     const methods =
       component && (group[component] as unknown as Record<string, (...args: readonly unknown[]) => unknown>);
-    // The answer of a machine must be copied before the next command changes it.
+    // A query's result can refer to the machine's state, so it must be copied before the next command changes that.
     const result = await methods?.[called]?.(...args, ...(component === 'machines' ? [copyOf] : []));
     if (component === 'proposals' || component === 'machines') return { result, applied: log.applied, snapshot: null };
     const snapshot: Snapshot = {
@@ -74,7 +75,7 @@ export class RemoteGroup implements ProgramGroup {
   readonly #hosts: GroupHosts;
   readonly #calls: Calls;
   readonly #clock: Clock;
-  #last: Snapshot | null = null;
+  #lastSnapshot: Snapshot | null = null;
   #applied: InstanceId = -1;
   #isRefreshing = false;
 
@@ -88,7 +89,7 @@ export class RemoteGroup implements ProgramGroup {
       const methods = names.map((each) => [each, (...args: unknown[]) => this.#call([component, each, args])]);
       return Object.fromEntries(methods) as Record<Name, (...args: unknown[]) => Promise<never>>;
     };
-    const ofMaster = (name: string) => {
+    const remoteMasterMethod = (name: string) => {
       return async (...args: unknown[]) => notSelf((await this.#call(['master', name, args])) as MasterView);
     };
     this.proposals = remote('proposals', 'submit');
@@ -109,7 +110,11 @@ export class RemoteGroup implements ProgramGroup {
     };
     this.master = {
       ...remote('master', 'prefer'),
-      ...{ release: ofMaster('release'), transfer: ofMaster('transfer'), setLease: ofMaster('setLease') },
+      ...{
+        release: remoteMasterMethod('release'),
+        transfer: remoteMasterMethod('transfer'),
+        setLease: remoteMasterMethod('setLease'),
+      },
       view: () => this.status().master,
       get preferred() {
         return group.#snapshot.preferred;
@@ -131,7 +136,7 @@ export class RemoteGroup implements ProgramGroup {
     return { ...status, master: notSelf(status.master) };
   }
 
-  /** Each use asks for a newer one. */
+  /** Returns the last snapshot, or a placeholder if there is none, and starts a refresh in the background. */
   get #snapshot(): Snapshot {
     if (!this.#isRefreshing) {
       this.#isRefreshing = true;
@@ -139,7 +144,7 @@ export class RemoteGroup implements ProgramGroup {
         this.#isRefreshing = false;
       });
     }
-    if (this.#last !== null) return this.#last;
+    if (this.#lastSnapshot !== null) return this.#lastSnapshot;
     const status = this.#hosts.outline(this.#name);
     const voters = status.members.filter(({ role }) => role === 'voter').length;
     const members = { gid: null, version: -1, voters, members: status.members };
@@ -153,12 +158,15 @@ export class RemoteGroup implements ProgramGroup {
     }
   }
 
-  /** If no host answers, the status says so. Calls report why. */
+  /**
+   * Never throws. If no host answers, the snapshot is dropped, so that `status` reports the group as unavailable. Forwarded calls
+   * throw the actual error.
+   */
   async #refresh(waitMs: Millis): Promise<void> {
     try {
       await this.#call(null, waitMs);
     } catch {
-      this.#last = null;
+      this.#lastSnapshot = null;
       await sleep(this.#clock, RETRY_MS);
     }
   }
@@ -170,14 +178,15 @@ export class RemoteGroup implements ProgramGroup {
     try {
       const host = await this.#hosts.find(name);
       const { result, applied, snapshot } = await this.#calls.call<GroupAnswer>(host, SERVICE, call, mayWrite);
-      // An answer may have been overtaken.
-      if (snapshot !== null && snapshot.status.applied >= (this.#last?.status.applied ?? -1)) this.#last = snapshot;
+      // Answers can arrive out of order, so an older snapshot must not replace a newer one.
+      if (snapshot !== null && snapshot.status.applied >= (this.#lastSnapshot?.status.applied ?? -1))
+        this.#lastSnapshot = snapshot;
       this.#applied = Math.max(this.#applied, applied);
       return result;
     } catch (error) {
       if (error instanceof PaxmeshError && error.status >= 503) {
         this.#hosts.forget(name);
-        // After a recovery, the log can be shorter.
+        // The group might come back from a recovery with a shorter log, so the applied instance must be able to go down.
         this.#applied = -1;
       }
       throw error;
