@@ -1,5 +1,26 @@
-// Calls of services on other nodes. Each has its own tunnel, which begins with the arguments in one direction and with the result
-// in the other. Both are copied as `structuredClone` does. Peers are trusted, as in Paxos.
+// Remote procedure calls between nodes, for everything that isn't a message of a group's protocol. Calls use the existing peer
+// links, so they need no address, token or certificate of their own, and work even if an app doesn't serve the HTTP API.
+//
+//     services      status, applied, group, backup, forwarded HTTP requests
+//     calls.ts      names the service, and carries its arguments and its result or error
+//     tunnels.ts    one byte stream per call, with flow control
+//     Transport     one link per peer, shared with Paxos
+//
+// cluster-status.ts is the `status` service. The others are next to their users: fleet/removals.ts, node/remote-group.ts,
+// admin/backup.ts and plugins/elsewhere.ts.
+//
+// Each call opens its own tunnel. The caller first writes the service's name and arguments, as a length-prefixed frame. A service
+// registered with `serve` replies with one such frame and ends the tunnel. One registered with `listen` gets the tunnel itself,
+// and can stream through it. Values are copied as by `structuredClone`. Arguments aren't validated, because peers are trusted, as
+// in Paxos.
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. A tunnel delivers a prefix of what was written, and never outlives its link. The transport can drop messages, which would
+//    otherwise leave an unnoticed gap in the middle of a stream.
+// 2. A call is sent once, and never retried here. The service may have run although its answer was lost, so a retry could repeat
+//    a write. The caller says whether the call can write, and then gets an error that leaves the outcome open.
+// 3. A writer is only a fixed window ahead of its reader. Otherwise a slow download of a backup would pile up in memory.
 import { deserialize, serialize } from 'node:v8';
 import type { Millis, NodeId } from '../../core/ids.js';
 import { type ErrorCode, type ErrorExtras, PaxmeshError } from '../errors.js';
@@ -18,7 +39,7 @@ type Answer =
   | { readonly problem: readonly [ErrorCode, string, ErrorExtras] }
   | { readonly error: unknown };
 
-/** Must end or destroy the tunnel. */
+/** Handles one call. Must end or destroy the tunnel. */
 type Service<Args = never> = (args: Args, tunnel: Tunnel) => unknown;
 
 export class Calls {
@@ -31,12 +52,12 @@ export class Calls {
     this.tunnels = new Tunnels(transport, clock, (tunnel) => void this.#accept(tunnel));
   }
 
-  /** Gives the service each tunnel that another node opens for it. */
+  /** Registers a streaming service. `accept` gets the arguments and the tunnel of each call. */
   listen<Args>(service: string, accept: Service<Args>): void {
     this.#services.set(service, accept);
   }
 
-  /** Answers each `call` of the service. */
+  /** Registers a request-response service. The result or error of `work` is sent to the caller. */
   serve<Args>(service: string, work: (args: Args) => unknown): void {
     this.listen<Args>(service, async (args, tunnel) => {
       await answer(tunnel, () => work(args));
@@ -44,7 +65,10 @@ export class Calls {
     });
   }
 
-  /** Throws catching-up if there is no link, and invalid-request if the arguments cannot be copied. */
+  /**
+   * Starts a call and returns its tunnel. Throws catching-up if there is no link, and invalid-request if the arguments cannot be
+   * serialized.
+   */
   open(to: NodeId, service: string, args: unknown): Tunnel {
     let packed: Buffer;
     try {
@@ -58,7 +82,10 @@ export class Calls {
     return tunnel;
   }
 
-  /** Returns the result of the service, or throws its error. `mayWrite`: see `connectionLost`, which it also throws after `withinMs`. */
+  /**
+   * Returns the result of the service, or throws its error. Throws like `open`, and throws `connectionLost(to, mayWrite)` if the
+   * link breaks or `withinMs` passes first. Without `withinMs`, there's no timeout.
+   */
   async call<Result>(
     to: NodeId,
     service: string,
@@ -82,13 +109,16 @@ export class Calls {
   }
 }
 
-/** Returns the error of a request whose answer has not arrived. If it can write, that may have happened. */
+/**
+ * Returns the error for a request whose answer didn't arrive. If the request can write, the write may have happened, so the error
+ * is proposal-timeout. Otherwise it's catching-up, which is safe to retry.
+ */
 export function connectionLost(to: NodeId, mayWrite: boolean): PaxmeshError {
   const detail = `the request was passed on to ${to}, and no answer came back`;
   return new PaxmeshError(mayWrite ? 'proposal-timeout' : 'catching-up', detail);
 }
 
-/** Writes the result of `work`, or its error, for `resultIn`. Returns whether it has succeeded. */
+/** Runs `work`, and writes its result or error for `resultIn` to read. Returns whether it succeeded. */
 export async function answer(tunnel: Tunnel, work: () => unknown): Promise<boolean> {
   try {
     tunnel.write(pack({ result: await work() }));
@@ -99,11 +129,14 @@ export async function answer(tunnel: Tunnel, work: () => unknown): Promise<boole
   }
 }
 
+/**
+ * Reads what `answer` has written, and returns the result or throws the error. Throws `connectionLost` if the tunnel ends first.
+ */
 export async function resultIn<Result>(tunnel: Tunnel, from: NodeId, mayWrite: boolean): Promise<Result> {
-  const given = await unpack<Answer>(tunnel);
-  if (given === null) throw connectionLost(from, mayWrite);
-  if ('result' in given) return given.result as Result;
-  throw 'problem' in given ? new PaxmeshError(...given.problem) : given.error;
+  const reply = await unpack<Answer>(tunnel);
+  if (reply === null) throw connectionLost(from, mayWrite);
+  if ('result' in reply) return reply.result as Result;
+  throw 'problem' in reply ? new PaxmeshError(...reply.problem) : reply.error;
 }
 
 function packError(error: unknown): Buffer {
@@ -113,7 +146,7 @@ function packError(error: unknown): Buffer {
     const extras = { outcome, status, details, isDecided, replayed, ...(retryAfterMs !== null && { retryAfterMs }) };
     return pack({ problem: [code, message, extras] });
   } catch {
-    // Something in it cannot be copied.
+    // The error contains a value that cannot be serialized.
     return pack({ problem: ['internal', String(error), {}] });
   }
 }
@@ -125,10 +158,10 @@ function pack(value: Call | Answer): Buffer {
   return Buffer.concat([length, bytes]);
 }
 
-/** Returns null if the tunnel ends first, or has something else. */
+/** Reads one frame. Returns null if the tunnel ends first, or if the frame can't be deserialized. */
 async function unpack<Value>(tunnel: Tunnel): Promise<Value | null> {
-  const length = await take(tunnel, LENGTH_BYTES);
-  const bytes = length === null ? null : await take(tunnel, length.readUInt32BE());
+  const length = await readExactly(tunnel, LENGTH_BYTES);
+  const bytes = length === null ? null : await readExactly(tunnel, length.readUInt32BE());
   try {
     return bytes === null ? null : (deserialize(bytes) as Value);
   } catch {
@@ -136,7 +169,8 @@ async function unpack<Value>(tunnel: Tunnel): Promise<Value | null> {
   }
 }
 
-async function take(tunnel: Tunnel, count: number): Promise<Buffer | null> {
+/** Waits for exactly `count` bytes. Returns null if the tunnel ends first. */
+async function readExactly(tunnel: Tunnel, count: number): Promise<Buffer | null> {
   let wake = (): void => undefined;
   const changed = (): void => wake();
   tunnel.on('readable', changed).on('close', changed);

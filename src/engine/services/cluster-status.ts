@@ -1,4 +1,5 @@
-// Collects the status of all nodes over the mesh, so that any node can report it. Works while the store is down.
+// Asks other nodes for their status over the peer links, and answers their requests, so that any node can report on the whole
+// cluster. Reports come from memory, so this works without a quorum, and while a store is down.
 import type { GroupId, InstanceId, Millis, NodeId } from '../../core/ids.js';
 import { MAIN } from '../../state/system/groups.js';
 import type { RoundLog } from '../group/log/round-log.js';
@@ -18,13 +19,16 @@ import type {
 import type { Calls } from './calls.js';
 
 const SERVICE = 'status';
+/** A node that doesn't answer within this time counts as unreachable. */
 const ANSWER_MS = 1000;
-/** Estimated time to report the status of a group. */
+/** Estimated CPU time to report the status of one group, which is charged to the work budget. */
 const REPORT_MICROS = 50;
 
 type Address = Pick<MemberView, 'id' | 'url'>;
 
-/** `roundsAfter`: the last round that the caller knows, or null to ask for the view of the group. */
+/**
+ * With a null `roundsAfter`, asks for a NodeReport on the group. Otherwise asks for the recorded Paxos rounds after that number.
+ */
 type ReportRequest = readonly [group: GroupId, roundsAfter: number | null];
 type Report = NodeReport | readonly RoundView[] | null;
 
@@ -62,8 +66,11 @@ export interface ClusterOptions {
 
 export class ClusterStatus {
   readonly #options: ClusterOptions;
-  /** The requests of this turn, by node. They share one call, because a tunnel for each of many groups would cost too much. */
-  readonly #unsent = new Map<
+  /**
+   * The requests of this turn, by node. They're sent as one call, because a tunnel per group would be too expensive with many
+   * groups.
+   */
+  readonly #pendingCalls = new Map<
     NodeId,
     { readonly requests: ReportRequest[]; readonly reports: Promise<readonly Report[]> }
   >();
@@ -100,7 +107,12 @@ export class ClusterStatus {
     return [...nodes.values()];
   }
 
-  /** Returns what the members of a group say about it. It begins with `expected`, whose answers can name others. */
+  /**
+   * Returns the reports of a group's members. `report` is null for a node that doesn't answer, or doesn't have the group.
+   *
+   * During a move or after a restore, the actual members differ from the `expected` ones. So this asks those first, and then any
+   * other members that they name. If none of them is a member, it asks the rest of the cluster.
+   */
   async reportsOf(group: GroupId, expected: readonly Address[]): Promise<readonly MemberReport[]> {
     const ask = (members: Iterable<Address>) =>
       Promise.all(Array.from(members, (member) => this.#reportOf(member, group)));
@@ -116,34 +128,39 @@ export class ClusterStatus {
     return [...first, ...others.filter(({ report }) => report !== null)];
   }
 
-  /** Returns the members of `main` that say that they have had no link to a node for this long. */
+  /** Returns the members of `main` that report having had no link to `node` for at least `forMs`. */
   async membersWithout(node: NodeId, forMs: Millis): Promise<readonly NodeId[]> {
     const group = this.#options.groups.get(MAIN);
     if (group === undefined) return [];
     const reports = await Promise.all(group.members.list().members.map((member) => this.#reportOf(member, MAIN)));
-    // Older versions do not say it.
+    // Nodes with an older version omit `unlinkedMs`.
     return reports.filter(({ report }) => (report?.unlinkedMs?.[node] ?? 0) >= forMs).map(({ id }) => id);
   }
 
-  /** Returns what a node says about a group, which this one might not host, or null. */
+  /**
+   * Returns a node's report on a group, or null if it doesn't answer or doesn't have the group. This node needn't host the group.
+   */
   async groupAt(node: NodeId, group: GroupId): Promise<NodeReport['group'] | null> {
     return (await this.#ask<NodeReport>(node, group, null))?.group ?? null;
   }
 
-  /** Returns the instance of `main` that a peer has applied, if it lists this node as outgoing. Otherwise -1. */
+  /**
+   * Asks a peer whether this node was removed or is being replaced. If so, returns the last instance of `main` that the peer has
+   * applied. Returns -1 if not, or if the peer doesn't answer.
+   */
   async outgoingAt(peer: NodeId): Promise<InstanceId> {
     const report = await this.#ask<NodeReport>(peer, MAIN, null);
     return report?.outgoing?.includes(this.#options.self) ? report.group.applied : -1;
   }
 
-  /** Returns the rounds that all nodes have recorded since the numbers in `after`, and updates `after`. */
+  /** Returns the Paxos rounds that the group's members have recorded since the cursors in `after`, and advances those cursors. */
   async rounds(name: GroupId, after: Map<NodeId, number>): Promise<readonly RoundView[]> {
     const group = this.#options.groups.get(name);
     const members = group?.members.list().members ?? [];
     const answers = members.map(async ({ id }) => {
       const rounds = await this.#ask<RoundView[]>(id, name, after.get(id) ?? 0);
       const last = rounds?.at(-1);
-      // A restarted node counts from the beginning again.
+      // The cursor of a node that doesn't answer is reset, because a restarted node numbers its rounds from the beginning.
       if (last !== undefined) after.set(id, last.number);
       else if (rounds === null) after.delete(id);
       return rounds ?? [];
@@ -158,22 +175,22 @@ export class ClusterStatus {
   /** Returns null if the node does not answer with a report. */
   async #ask<Wanted extends Report>(to: NodeId, ...request: ReportRequest): Promise<Wanted | null> {
     if (to === this.#options.self) return this.#report(request) as Wanted;
-    let call = this.#unsent.get(to);
+    let call = this.#pendingCalls.get(to);
     if (call === undefined) {
       const requests: ReportRequest[] = [];
       call = { requests, reports: this.#call(to, requests) };
-      this.#unsent.set(to, call);
+      this.#pendingCalls.set(to, call);
     }
     const index = call.requests.push(request) - 1;
     const report = (await call.reports)[index];
-    const isWanted = request[1] === null ? 'group' in Object(report) : Array.isArray(report);
-    return isWanted ? (report as Wanted) : null;
+    const hasExpectedShape = request[1] === null ? 'group' in Object(report) : Array.isArray(report);
+    return hasExpectedShape ? (report as Wanted) : null;
   }
 
   async #call(to: NodeId, requests: readonly ReportRequest[]): Promise<readonly Report[]> {
     const { calls, clock } = this.#options;
     await new Promise<void>((resolve) => clock.defer(resolve));
-    this.#unsent.delete(to);
+    this.#pendingCalls.delete(to);
     try {
       return (await calls.call<readonly Report[] | null>(to, SERVICE, requests, false, ANSWER_MS)) ?? [];
     } catch {

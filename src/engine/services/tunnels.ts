@@ -1,5 +1,10 @@
-// Byte streams to other nodes, over the links between them, as SSH has channels. So they need no address, token or certificate
-// of their own. A tunnel delivers a prefix of what was written, and ends with its link.
+// Byte streams between nodes, multiplexed over their peer links like the channels of an SSH connection.
+//
+// A link keeps messages in order, but can drop them. Nothing is retransmitted. Instead, each side numbers its messages, and the
+// receiver ends the tunnel at the first gap, so a tunnel delivers a prefix of what was written. It also ends when its link does.
+//
+// For flow control, every message says how many bytes its sender has read, and a writer pauses when it's WINDOW_BYTES ahead of
+// that. An empty message, called a probe, opens a tunnel, acknowledges bytes, or reveals that the message before it was lost.
 import { Duplex } from 'node:stream';
 import type { Millis, NodeId } from '../../core/ids.js';
 import type { TunnelMessage } from '../messages.js';
@@ -10,29 +15,33 @@ const NOTHING = new Uint8Array(0);
 /** How far a writer can be ahead of its reader. */
 const WINDOW_BYTES = 256 * 1024;
 const PIECE_BYTES = 64 * 1024;
-/** A lost message is only noticed at the next one, so each tunnel sends one this often. */
+/** Interval between probes. A lost message is only noticed when the next one arrives, so an idle tunnel could otherwise hang. */
 const PROBE_MS: Millis = 5000;
 
 type Send = (message: Omit<TunnelMessage, 'type' | 'id' | 'isReply'>) => void;
 
-/** Ending one direction ends both. It never emits an error, so the data must show whether it's complete. */
+/**
+ * One end of a tunnel. Ending either direction ends both. A broken tunnel emits no error, but simply ends, so the reader must be
+ * able to tell from the data whether it's complete.
+ */
 export class Tunnel extends Duplex {
   readonly #send: Send;
-  readonly #ended: () => void;
+  readonly #onEnded: () => void;
   #sentMessages = 0;
   #receivedMessages = 0;
   #sentBytes = 0;
   #receivedBytes = 0;
-  /** How much of it each side has reported as read. */
-  #readThere = 0;
-  #readHere = 0;
-  #writing: { bytes: Uint8Array; readonly done: () => void } | null = null;
-  #isOver = false;
+  /** How many of the sent bytes the peer has acknowledged. */
+  #sentBytesAcked = 0;
+  /** How many of the received bytes this side has acknowledged. */
+  #receivedBytesAcked = 0;
+  #pendingWrite: { bytes: Uint8Array; readonly done: () => void } | null = null;
+  #hasEnded = false;
 
   constructor(send: Send, ended: () => void) {
     super({ allowHalfOpen: false });
     this.#send = send;
-    this.#ended = ended;
+    this.#onEnded = ended;
   }
 
   received({ number, read, bytes, isLast }: TunnelMessage): void {
@@ -40,19 +49,19 @@ export class Tunnel extends Duplex {
       this.cut();
       return;
     }
-    this.#readThere = read;
+    this.#sentBytesAcked = read;
     this.#receivedBytes += bytes.length;
     if (bytes.length > 0) this.push(bytes);
     if (isLast) this.cut(false);
     else this.#writeMore();
   }
 
-  /** Ends the tunnel. What has arrived can still be read. */
+  /** Ends the tunnel. Bytes that have already arrived can still be read, and pending writes are discarded. */
   cut(tellsPeer = true): void {
-    if (this.#isOver) return;
+    if (this.#hasEnded) return;
     if (tellsPeer) this.#post(NOTHING, true);
-    this.#isOver = true;
-    this.#ended();
+    this.#hasEnded = true;
+    this.#onEnded();
     this.push(null);
     this.#writeMore();
   }
@@ -61,19 +70,20 @@ export class Tunnel extends Duplex {
     this.#post(NOTHING, false);
   }
 
-  /** As that of a socket. */
+  /** Mirrors `net.Socket.destroySoon`, so that a tunnel can be used as the socket of an HTTP connection. */
   destroySoon(): void {
     this.end();
   }
 
+  /** Called when the reader wants more data. Acknowledges half a window at a time, which saves messages. */
   override _read(): void {
-    if (this.#receivedBytes - this.#readHere < WINDOW_BYTES / 2) return;
-    this.#readHere = this.#receivedBytes;
+    if (this.#receivedBytes - this.#receivedBytesAcked < WINDOW_BYTES / 2) return;
+    this.#receivedBytesAcked = this.#receivedBytes;
     this.probe();
   }
 
   override _write(bytes: Buffer, _encoding: string, done: () => void): void {
-    this.#writing = { bytes, done };
+    this.#pendingWrite = { bytes, done };
     this.#writeMore();
   }
 
@@ -88,25 +98,25 @@ export class Tunnel extends Duplex {
   }
 
   #writeMore(): void {
-    const writing = this.#writing;
+    const writing = this.#pendingWrite;
     if (writing === null) return;
-    while (writing.bytes.length > 0 && !this.#isOver) {
-      if (this.#sentBytes - this.#readThere >= WINDOW_BYTES) return;
+    while (writing.bytes.length > 0 && !this.#hasEnded) {
+      if (this.#sentBytes - this.#sentBytesAcked >= WINDOW_BYTES) return;
       const piece = writing.bytes.subarray(0, PIECE_BYTES);
       writing.bytes = writing.bytes.subarray(piece.length);
       this.#sentBytes += piece.length;
       this.#post(piece, false);
     }
-    this.#writing = null;
+    this.#pendingWrite = null;
     writing.done();
   }
 
   #post(bytes: Uint8Array, isLast: boolean): void {
-    if (!this.#isOver) this.#send({ number: this.#sentMessages++, read: this.#readHere, bytes, isLast });
+    if (!this.#hasEnded) this.#send({ number: this.#sentMessages++, read: this.#receivedBytesAcked, bytes, isLast });
   }
 }
 
-/** The tunnels of one link, by the numbers that their openers have given them. */
+/** The tunnels of one link, by id. Each side numbers the tunnels that it opens, so the two directions need separate maps. */
 interface Link {
   readonly opened: Map<number, Tunnel>;
   readonly accepted: Map<number, Tunnel>;
@@ -119,8 +129,8 @@ export class Tunnels {
   readonly #clock: Clock;
   readonly #accept: (tunnel: Tunnel) => void;
   readonly #links = new Map<NodeId, Link>();
-  #probing: Timer | null = null;
-  #isSending = false;
+  #probeTimer: Timer | null = null;
+  #isFlushScheduled = false;
 
   constructor(transport: Transport, clock: Clock, accept: (tunnel: Tunnel) => void) {
     this.#transport = transport;
@@ -147,6 +157,7 @@ export class Tunnels {
     }
     const tunnel = (isReply ? link.opened : link.accepted).get(id);
     if (tunnel !== undefined) tunnel.received(message);
+    // The tunnel has ended here, or its first message was lost. Tell the peer to end it, too, like a TCP reset.
     else if (!isLast) this.#send(from, { ...message, isReply: !isReply, read: 0, bytes: NOTHING, isLast: true });
   }
 
@@ -163,7 +174,7 @@ export class Tunnels {
 
   close(): void {
     for (const peer of [...this.#links.keys()]) this.disconnected(peer);
-    this.#probing?.cancel();
+    this.#probeTimer?.cancel();
   }
 
   #create(peer: NodeId, id: number, isReply: boolean, all: Map<number, Tunnel>): Tunnel {
@@ -172,22 +183,22 @@ export class Tunnels {
       () => all.delete(id),
     );
     all.set(id, tunnel);
-    this.#probing ??= this.#clock.after(PROBE_MS, () => this.#probe());
+    this.#probeTimer ??= this.#clock.after(PROBE_MS, () => this.#probe());
     return tunnel;
   }
 
   #probe(): void {
     const all = [...this.#links.values()].flatMap(tunnelsOf);
     for (const tunnel of all) tunnel.probe();
-    this.#probing = all.length === 0 ? null : this.#clock.after(PROBE_MS, () => this.#probe());
+    this.#probeTimer = all.length === 0 ? null : this.#clock.after(PROBE_MS, () => this.#probe());
   }
 
   #send(to: NodeId, message: TunnelMessage): void {
     this.#transport.send(to, NO_GROUP, message);
-    if (this.#isSending) return;
-    this.#isSending = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     this.#clock.defer(() => {
-      this.#isSending = false;
+      this.#isFlushScheduled = false;
       this.#transport.flush();
     });
   }
