@@ -1,10 +1,21 @@
-// `paxmesh compact` on one node: each group trims its deleted values from the log, and then the store rewrites its files.
+// `paxmesh compact` on one node, which gets deleted data out of the store's files.
 //
-// The answer is about the disk, so it starts from the groups in the store, and not from those that are running. A stored group only counts
-// as done if it has trimmed its deleted values, or if it has no log with streams. Every other group is named, whatever the reason.
+// Without it, deleted data can stay on the disk indefinitely, because groups share segment files, and a segment is only rewritten
+// when that frees enough space. A compaction has two steps:
 //
-// Starting from the running groups would report success while deleted values are still in the files. A group has a log without running
-// if the app can't create its machines, or if it has moved away and a machine without snapshots made this node keep the log.
+// 1. Each group trims its log past its deleted values, as far as its retention allows (group/archive/erasure.ts).
+// 2. The store replaces every log file, which rewrites the whole kept log. Searching for the affected files would be cheaper, but
+//    hard to verify, because reused files contain old bytes.
+//
+// Deleted values that the retention still keeps are reported, and stay. A running node can't erase a value in the middle of its
+// log, because each instance's checksum covers all earlier ones, so the node would differ from its peers. Erasing a stream sooner
+// takes a restore (state/snapshot/stream-erasure.ts), which costs downtime and a new `gid`.
+//
+// The result is a statement about the disk, so the compaction starts from the groups in the store, and not from those that are
+// running. A group can have a log without running if the app can't create its machines, or if it has moved away and a machine
+// without snapshots made this node keep the log. Skipping those would report success while deleted values are still in the files.
+// So a stored group only counts as done if it has trimmed its deleted values, or has no log with streams. Every other group is
+// named in the error.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';
@@ -83,7 +94,8 @@ export class Compaction {
         untrimmed.push({ id, running, error });
       }
     }
-    // A group also fails if it leaves this node, but then its whole log is about to be deleted.
+    // Trimming also fails if the group is moving away from this node. Its whole log is then about to be deleted, so wait for that
+    // before reporting a failure.
     const isSettled = () => reconciler.check === null && !untrimmed.some(({ id }) => this.#isLeaving(id));
     await poll(clock, isSettled, clock.now() + timeoutMs);
     const failures: Failure[] = [];

@@ -1,5 +1,5 @@
-// Finds the nodes that answer for groups which this one doesn't host. It asks them, because `main` only knows where a group
-// should be, and during a move, or after a restore, it's somewhere else.
+// Finds a node that can answer for a group that this one doesn't host, and caches the result. It has to ask the other nodes,
+// because `main` only knows where a group should be. During a move, or after a restore, the group is somewhere else.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
 import { type AddedGroup, MAIN } from '../../state/system/groups.js';
@@ -11,9 +11,9 @@ import type { ClusterStatus } from '../services/cluster-status.js';
 import { sleep } from '../sleep.js';
 import type { GroupReport, GroupStatus, MasterView, MemberView } from '../views.js';
 
-/** After this time, a request still goes to the known host, but makes this node look for a better one. */
-const FRESH_MS: Millis = 2000;
-/** Estimated time to get the status of a group. */
+/** A cached host that is older than this is still used, but triggers a search for a better one in the background. */
+const REFRESH_AFTER_MS: Millis = 2000;
+/** Estimated CPU time to get the status of one group, which is charged to the work budget. */
 const STATUS_MICROS = 50;
 const POLL_MS = 100;
 
@@ -37,8 +37,12 @@ interface GroupHost {
 
 export class GroupHosts {
   readonly #node: Uses;
-  /** Each change of a group's placement makes a new key. */
-  readonly #known = new WeakMap<AddedGroup, { readonly node: NodeId; readonly at: Millis }>();
+  /**
+   * The best host of each group. The key is the group's entry in the list, which is replaced on every change, so a new placement
+   * invalidates the cached host.
+   */
+  readonly #cachedHosts = new WeakMap<AddedGroup, { readonly node: NodeId; readonly at: Millis }>();
+  /** The running searches, which concurrent requests share. */
   readonly #searches = new WeakMap<AddedGroup, Promise<GroupHost | null>>();
   #index: readonly [of: readonly AddedGroup[], byName: ReadonlyMap<string, AddedGroup>] = [[], new Map()];
 
@@ -56,13 +60,16 @@ export class GroupHosts {
     return this.#node.group(name) === undefined && this.#byName.has(name);
   }
 
-  /** Returns the node to ask: the master, if it's well. Throws group-not-found, catching-up, no-quorum. */
+  /**
+   * Returns the node to which requests for the group should go: normally its master (see `#findBestHost`). Throws
+   * group-not-found, catching-up, or no-quorum if none of its servers is reachable.
+   */
   async find(name: string): Promise<NodeId> {
     const group = this.#listed(name);
-    const known = this.#known.get(group);
+    const known = this.#cachedHosts.get(group);
     const { clock, main } = this.#node;
     if (known !== undefined && main().tracker.stays(known.node)) {
-      if (clock.now() - known.at >= FRESH_MS) void this.#search(group);
+      if (clock.now() - known.at >= REFRESH_AFTER_MS) void this.#search(group);
       return known.node;
     }
     const host = await this.#search(group);
@@ -73,7 +80,7 @@ export class GroupHosts {
     throw new PaxmeshError('no-quorum', `no node with the group ${name} is reachable (${ids}); start them`);
   }
 
-  /** The same for several groups. Returns their names by node. */
+  /** Like `find`, for several groups. Returns the names of the groups by host. */
   async findAll(names: readonly string[]): Promise<ReadonlyMap<NodeId, readonly string[]>> {
     const byNode = new Map<NodeId, readonly string[]>();
     for (const [node, name] of await Promise.all(names.map(async (name) => [await this.find(name), name] as const))) {
@@ -82,10 +89,10 @@ export class GroupHosts {
     return byNode;
   }
 
-  /** Called when the host could not serve a request. */
+  /** Drops the cached host. Called when it could not serve a request. */
   forget(name: string): void {
     const group = this.#byName.get(name);
-    if (group !== undefined) this.#known.delete(group);
+    if (group !== undefined) this.#cachedHosts.delete(group);
   }
 
   /** Returns the status of a group as this node sees it, or else as a host does. Throws group-not-found, catching-up. */
@@ -123,7 +130,10 @@ export class GroupHosts {
     return Promise.all(statuses);
   }
 
-  /** Returns what this node knows of a group without asking. Throws group-not-found, catching-up. */
+  /**
+   * Returns a placeholder status with what this node knows without asking a host: mainly the intended members. Throws
+   * group-not-found, catching-up.
+   */
   outline(name: string): GroupStatus {
     return this.#outline(this.#listed(name));
   }
@@ -187,12 +197,16 @@ export class GroupHosts {
   }
 
   #search(group: AddedGroup): Promise<GroupHost | null> {
-    const search = this.#searches.get(group) ?? this.#best(group).finally(() => this.#searches.delete(group));
+    const search = this.#searches.get(group) ?? this.#findBestHost(group).finally(() => this.#searches.delete(group));
     this.#searches.set(group, search);
     return search;
   }
 
-  async #best(group: AddedGroup): Promise<GroupHost | null> {
+  /**
+   * Asks the group's members, and caches the best one. In order of importance, it passes its readiness checks, isn't stopping, is
+   * the master, and has applied the most. Returns null if no other node answers as a member.
+   */
+  async #findBestHost(group: AddedGroup): Promise<GroupHost | null> {
     const { cluster, clock, main } = this.#node;
     const reports = await cluster.reportsOf(group.id, this.#membersOf(group));
     const rankOf = ({ node, report: { checks, master } }: GroupHost): number =>
@@ -201,8 +215,8 @@ export class GroupHosts {
       .flatMap(({ id: node, report }) => (report === null ? [] : [{ node, report: report.group }]))
       .filter(({ node, report }) => node !== main().tracker.self && report.members.some(({ id }) => id === node))
       .sort((one, other) => rankOf(other) - rankOf(one) || other.report.applied - one.report.applied);
-    if (best === null) this.#known.delete(group);
-    else this.#known.set(group, { node: best.node, at: clock.now() });
+    if (best === null) this.#cachedHosts.delete(group);
+    else this.#cachedHosts.set(group, { node: best.node, at: clock.now() });
     return best;
   }
 
@@ -221,7 +235,7 @@ export class GroupHosts {
   }
 }
 
-/** `self` is about the node that was asked, and not the one that has answered in its place. */
+/** Clears `self` in a view that came from a host. To the client, `self` means the node that it asked, which isn't the master. */
 export function notSelf(master: MasterView): MasterView {
   return { ...master, self: false };
 }

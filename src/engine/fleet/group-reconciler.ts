@@ -1,4 +1,7 @@
-// Makes the groups on this node match the list in `main`: opens those that it should host, and ends and deletes the others.
+// Makes the groups on this node match the list in `main`. Each pass opens the groups that this node should host, ends the others,
+// and deletes their data. A pass compares the whole list with what's running and stored, so it also handles changes that happened
+// while the node was down, and can simply be repeated after a failure. Only one pass runs at a time, and the node is unready
+// during it.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
@@ -23,14 +26,17 @@ const CATCH_UP_RETRY_MS = 20;
 const RETRY_MS = 1000;
 /** How often the app is asked again for machines that it couldn't create. */
 const MACHINES_RETRY_MS = 5000;
-/** Groups are opened in parallel, because each waits for a pause between two commits, which is long on a slow disk. */
-const OPENED_AT_ONCE = 32;
+/**
+ * Number of groups that are opened in parallel. Each has to wait for a gap between two commits, which takes long on a slow disk.
+ */
+const OPEN_CONCURRENCY = 32;
 
 /** The groups that run on this node. */
 export interface RunningGroups {
   readonly byId: ReadonlyMap<GroupId, Group>;
   /** Reads a group from the store and starts it. Throws MachinesFailed, or what the store throws. */
   open(added: AddedGroup): Promise<void>;
+  /** Stops a group, and leaves its data in the store. */
   end(group: Group): void;
 }
 
@@ -47,17 +53,20 @@ export class GroupReconciler {
   readonly #node: Uses;
   #isCaughtUp = false;
   #isReconciling = false;
-  /** The list may differ from the groups of this node. */
-  #hasChanged = false;
+  /** Set when another pass is needed. */
+  #needsPass = false;
   #isClosed = false;
   /** Why the last attempt failed, or null if it succeeded. */
   #failure: string | null = null;
-  #nextLook: Timer | null = null;
-  /** Groups that have left this node and still have data here. Null if their log is to be deleted. */
+  #recheckTimer: Timer | null = null;
+  /**
+   * Groups that have moved away and were ended, but whose data hasn't been dealt with yet. Null means that the log is to be
+   * deleted.
+   */
   readonly #leaving = new Map<GroupId, KeptCopy | null>();
-  /** Groups of other nodes that need nothing from this one. */
+  /** Groups of other nodes for which this one has nothing to open or delete. Passes skip them without reading the store. */
   readonly #elsewhere = new Set<GroupId>();
-  /** The placement versions that the groups on this node have seen. */
+  /** The placement version of each local group at the last check, to detect changes. */
   readonly #seenVersions = new WeakMap<Group, AddedGroup['version']>();
   /** Groups whose machines the app couldn't create. The node is ready without them, so that one tenant can't stop all others. */
   readonly #withoutMachines = new Map<GroupId, { readonly detail: string; readonly retry: Timer }>();
@@ -111,23 +120,29 @@ export class GroupReconciler {
   listChanged(): void {
     if (!this.#isCaughtUp) return;
     this.#endOthers();
-    this.#hasChanged = true;
+    this.#needsPass = true;
     if (!this.#isReconciling) void this.#reconcile();
   }
 
-  /** Called when a group on this node has other members, which might not include this node. */
+  /**
+   * Called when the members of a local group have changed. If the group is moving away, this may be the removal that `#leave`
+   * waits for.
+   */
   membersChanged(id: GroupId): void {
     const added = this.#listed.find(id);
-    if (added !== undefined && !isHostOf(this.#node.self, added)) this.#lookAgain();
+    if (added !== undefined && !isHostOf(this.#node.self, added)) this.#scheduleRecheck();
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#nextLook?.cancel();
+    this.#recheckTimer?.cancel();
     for (const { retry } of this.#withoutMachines.values()) retry.cancel();
   }
 
-  /** Tells `main` about the groups that `recover --group` has written into this store. */
+  /**
+   * Tells `main` about the groups that `recover --group` has written into this store. Must precede the first pass, which would
+   * delete them because the list doesn't have their new ids.
+   */
   async #reportRecoveries(): Promise<void> {
     const { self, stored, main } = this.#node;
     for (const successor of await stored.ids()) {
@@ -142,8 +157,8 @@ export class GroupReconciler {
 
   async #reconcile(): Promise<void> {
     this.#isReconciling = true;
-    while (this.#hasChanged) {
-      this.#hasChanged = false;
+    while (this.#needsPass) {
+      this.#needsPass = false;
       try {
         await this.#openMissing();
         this.#endOthers();
@@ -152,7 +167,7 @@ export class GroupReconciler {
       } catch (error) {
         if (this.#isClosed) return;
         this.#failed(error);
-        this.#hasChanged = true;
+        this.#needsPass = true;
         await sleep(this.#node.clock, RETRY_MS);
       }
     }
@@ -167,13 +182,13 @@ export class GroupReconciler {
     this.#node.trace({ name: 'group-not-ready', level: 'warn', fields: { detail } });
   }
 
-  /** Opens the other groups even if one fails, and throws its error at the end. */
+  /** Tries each missing group once. If one fails, the others are still opened, and the first error is thrown at the end. */
   async #openMissing(): Promise<void> {
     const tried = new Set<GroupId>();
     const failures: unknown[] = [];
     while (!this.#isClosed) {
       const missing = this.#listed.list.added.filter((group) => !tried.has(group.id) && this.#isMissing(group));
-      const batch = missing.slice(0, OPENED_AT_ONCE);
+      const batch = missing.slice(0, OPEN_CONCURRENCY);
       if (batch.length === 0) break;
       for (const { id } of batch) tried.add(id);
       await Promise.all(batch.map((group) => this.#openIfNeeded(group).catch((error) => failures.push(error))));
@@ -187,7 +202,10 @@ export class GroupReconciler {
     return !this.#elsewhere.has(id) || isHostOf(this.#node.self, group);
   }
 
-  /** A group that has moved while this node was down is opened, too, until its log says so. */
+  /**
+   * Also opens a group that has moved away while this node was down, because only the group's own log can release this node: see
+   * `#leave`.
+   */
   async #openIfNeeded(group: AddedGroup): Promise<void> {
     const { self, stored } = this.#node;
     if (!isHostOf(self, group) && !(await stored.hasMember(group.id, self))) {
@@ -198,7 +216,7 @@ export class GroupReconciler {
     await this.#open(group);
   }
 
-  /** Throws unless it was the app that failed. */
+  /** If the app can't create the group's machines, this logs the failure and schedules a retry. Other errors are thrown. */
   async #open(group: AddedGroup): Promise<void> {
     const { clock, running, trace } = this.#node;
     const formerFailure = this.machinesFailureOf(group.id);
@@ -233,25 +251,30 @@ export class GroupReconciler {
       if (group.id === MAIN) continue;
       const added = this.#listed.find(group.id);
       if (added === undefined) {
-        // A new group with this name may already be listed, and the old tokens must not work for it.
+        // This can't wait for a pass. A new group with the same name may already be listed, and its tokens would give access to
+        // this group's data.
         running.end(group);
         continue;
       }
       if (!isHostOf(self, added)) this.#leave(group, added);
-      // Its master has to change the members.
+      // The placement has changed, so the group's master must check whether to change the members.
       if ((this.#seenVersions.get(group) ?? added.version) !== added.version) group.reviewTasks();
       this.#seenVersions.set(group, added.version);
     }
   }
 
-  /** Only the group's own log proves that it doesn't count on this node, because its master may have old news from `main`. */
+  /**
+   * Ends a group that `main` no longer assigns to this node, but only once the group's own log has removed this node. The group's
+   * master may be following an older placement, and still count on this node's vote. The exception is a node that has deleted its
+   * copy earlier and hasn't received a new one, because it has nothing to lose.
+   */
   #leave(group: Group, { places }: AddedGroup): void {
     const { erasure, replica, health, replicated } = group;
     const isMember = replica === null || memberOf(replica.membership, this.#node.self) !== undefined;
     if (isMember && (replica === null || health.missingThrough === null)) {
-      // The members that this node knows may all have left, too.
+      // Ask the newly assigned servers for the log, because all members that this node knows may have left the group, too.
       for (const peer of idsOf(places ?? [])) group.askForLog(peer);
-      this.#lookAgain();
+      this.#scheduleRecheck();
       return;
     }
     this.#leaving.set(
@@ -261,15 +284,15 @@ export class GroupReconciler {
     this.#node.running.end(group);
   }
 
-  #lookAgain(): void {
+  #scheduleRecheck(): void {
     if (this.#isClosed) return;
-    this.#nextLook ??= this.#node.clock.after(RETRY_MS, () => {
-      this.#nextLook = null;
+    this.#recheckTimer ??= this.#node.clock.after(RETRY_MS, () => {
+      this.#recheckTimer = null;
       this.listChanged();
     });
   }
 
-  /** Includes groups that were removed while this node was down. */
+  /** Deletes the data of groups that have moved away or were removed, including those removed while this node was down. */
   async #deleteOthers(): Promise<void> {
     const { stored } = this.#node;
     for (const [id, kept] of this.#leaving) {
@@ -277,7 +300,7 @@ export class GroupReconciler {
       this.#leaving.delete(id);
       this.#elsewhere.add(id);
       // The group may have been assigned to this node again.
-      this.#hasChanged = true;
+      this.#needsPass = true;
     }
     for (const id of await stored.ids()) {
       if (this.#listed.find(id) !== undefined) continue;

@@ -1,5 +1,10 @@
-// The master of `main` reassigns the groups of servers that won't come back, and evens out the load. A move copies the state of a
-// group, so only a few run at a time.
+// The task in which the master of `main` moves placed groups, with plans from planner.ts. In order of priority, it does three
+// things:
+//
+// 1. It replaces servers that won't come back, starting with the groups that are about to lose their majority. A move copies a
+//    group, so only MOVES_MAX of them run at a time.
+// 2. Once no server has come or gone for ten minutes, it evens out the load, one move at a time.
+// 3. Once no server has come or gone for an hour, and the load is even, it drops the standby copies that new servers have made.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { withoutLeaving } from '../../core/membership.js';
 import { GROUPS } from '../../state/format/batch.js';
@@ -11,8 +16,8 @@ import type { MasterTask } from '../group/tasks/master-tasks.js';
 import { FORGOTTEN_AFTER, GONE_MS, MOVES_MAX, STANDS_BY_FOR } from '../limits.js';
 import { Planner, type Presence, type Servers } from './planner.js';
 
-const LOOK_MS = 500;
-/** A move without a copy counts as this share of one. */
+const TICK_MS = 500;
+/** A move between servers that already have the group copies nothing, so it only counts as this share of a move. */
 const HANDOVER_SHARE = 1 / 16;
 /** Pause after a move that only evens out the load. */
 const BALANCE_MS = 10_000;
@@ -36,7 +41,8 @@ export function serversOf({
     return awayMs >= goneMs ? 'stopped' : 'away';
   };
   const presences = new Map(main.members.map(({ id }) => [id, presenceOf(id)]));
-  // An app can have machines that only other groups get. The master of such a group checks them.
+  // An app can have machines that only other groups get, so no server reports them in `main`. They're ignored here, and the
+  // master of such a group checks them before it adds a member.
   const isInMain = (name: string) => main.members.some(({ id }) => (reports.versionOn(id, name) ?? 0) > 0);
   return {
     main,
@@ -55,23 +61,27 @@ export function placeGroups(
 ): MasterTask {
   const { propose, replicated, settings, tracker } = main;
   const lostMs = FORGOTTEN_AFTER * (settings.goneMs ?? GONE_MS);
-  /** The servers at the last look, and since when they have been like that. */
+  /** The presence of all servers at the last tick, and since when it has been unchanged. */
   let seen = { presences: '', since: 0 };
-  /** The moves that this master has seen, with their share of MOVES_MAX. */
+  /** The unfinished moves that this master has seen, and how much each counts toward MOVES_MAX. */
   const moves = new Map<GroupId, { readonly since: Millis; readonly share: number }>();
   let balanceAt: Millis = 0;
-  let looks = 0;
+  let ticks = 0;
 
   const place = (group: PlacedGroup, places: readonly Assignment[], now: Millis): number => {
     const { id, version: expects } = group;
-    const own = looks;
-    propose(GROUPS, jsonDraft({ op: 'place', id, expects, places }), () => master.isSelf && own === looks);
+    const plannedAtTick = ticks;
+    // If the command hasn't been proposed by the next tick, it's dropped, and that tick plans again.
+    propose(GROUPS, jsonDraft({ op: 'place', id, expects, places }), () => master.isSelf && plannedAtTick === ticks);
     const share = idsOf(places).every((node) => idsOf(group.places).includes(node)) ? HANDOVER_SHARE : 1;
     moves.set(id, { since: now, share });
     return share;
   };
-  /** A move that cannot end must not hold up the others. */
-  const running = (groups: readonly PlacedGroup[], now: Millis): number => {
+  /**
+   * Returns how much of MOVES_MAX is in use. A move doesn't count if one of its new voters is down, or if it has run for ten
+   * minutes, because stuck moves must not block all others.
+   */
+  const runningShares = (groups: readonly PlacedGroup[], now: Millis): number => {
     const moving = new Map(groups.filter(({ movesFrom }) => movesFrom.length > 0).map((group) => [group.id, group]));
     for (const id of moves.keys()) if (!moving.has(id)) moves.delete(id);
     let shares = 0;
@@ -83,17 +93,18 @@ export function placeGroups(
     }
     return shares;
   };
-  const look = (now: Millis, isFirst: boolean) => {
-    looks += 1;
+  const tick = (now: Millis, isFirst: boolean) => {
+    ticks += 1;
     const servers = serversNow();
     const { members } = servers.main;
     const presences = members.map(({ id }) => `${id} ${servers.presenceOf(id)}`).join();
     const groups = replicated.groups.list.added.filter(isPlaced);
-    let shares = running(groups, now);
-    const isCalm = presences === seen.presences;
-    if (!isCalm || isFirst) seen = { presences, since: now };
-    // Servers that stop together, or that restart one after the other, are not seen at the same moment.
-    if (!isCalm) return;
+    let shares = runningShares(groups, now);
+    const isStable = presences === seen.presences;
+    if (!isStable || isFirst) seen = { presences, since: now };
+    // Only plan when two ticks in a row agree. If several servers stop together or restart in turn, the master doesn't hear of
+    // them at the same moment, and would plan with half of the picture.
+    if (!isStable) return;
     const planner = new Planner(groups, servers);
     const urgent = groups.filter((group) => planner.isAtRisk(group));
     for (const group of new Set([...urgent, ...groups])) {
@@ -108,12 +119,12 @@ export function placeGroups(
     const fairer = planner.fairer();
     if (fairer !== null) place(fairer.group, fairer.places, now);
     else if (now - seen.since >= STANDS_BY_FOR * lostMs) {
-      const copied = groups.filter(({ places }) => idsOf(places, 'standby').length > 0);
-      for (const group of copied.slice(0, MOVES_MAX / HANDOVER_SHARE)) {
+      const withStandbys = groups.filter(({ places }) => idsOf(places, 'standby').length > 0);
+      for (const group of withStandbys.slice(0, MOVES_MAX / HANDOVER_SHARE)) {
         const places = group.places.filter(({ role }) => role !== 'standby');
         place(group, places, now);
       }
     }
   };
-  return { everyMs: LOOK_MS, hasWork: () => replicated.groups.hasPlaced, look };
+  return { everyMs: TICK_MS, hasWork: () => replicated.groups.hasPlaced, look: tick };
 }

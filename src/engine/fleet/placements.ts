@@ -1,5 +1,9 @@
-// This node's part in placing groups: it changes a placement on request, copies groups while it's new, tells `main` when a
-// group has moved, and knows whether it can stop.
+// Connects this node with the placements in `main`. It has four jobs:
+//
+// - It checks and proposes the placements that operators ask for (`forNewGroup`, `set`).
+// - It tells each local group which members it should have, and reports to `main` when the group has them (`placement`).
+// - On a new server, it requests standby copies of groups, and keeps the server unready until it has them (`standBy`).
+// - It says whether the groups still need a server that is being removed (`needsOf`) or is stopping (`mayStop`).
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import {
   isLearned,
@@ -57,56 +61,60 @@ interface Uses {
 
 export class Placements {
   readonly #node: Uses;
-  /** The groups that this new server is waiting for, or null if it has all. */
+  /** The groups that `standBy` is still waiting for, or null if it isn't running. */
   #copying: readonly PlacedGroup[] | null = null;
   /** The placements of the groups that this node is adding, so that concurrent requests get different servers. */
   readonly #adding = new Set<readonly Assignment[]>();
-  #closed = false;
+  #isClosed = false;
 
   constructor(node: Uses) {
     this.#node = node;
   }
 
   close(): void {
-    this.#closed = true;
+    this.#isClosed = true;
   }
 
-  /** Chooses the servers for a new group, and calls `add` with them. Throws why there are none. */
+  /** Chooses the servers for a new group, and calls `add` with them. Throws like `#choose`. */
   async forNewGroup<T>(voters: Voters, add: (ids: readonly NodeId[]) => Promise<T>): Promise<T> {
     const assigned = withVoters([], this.#choose(voters, []));
     this.#adding.add(assigned);
     return add(idsOf(assigned)).finally(() => this.#adding.delete(assigned));
   }
 
-  /** Returns the servers for a group that uses these machines. Those in `old` are preferred. Throws why there are none. */
+  /**
+   * Returns the voters for a group that uses these machines, preferring those in `old`. Throws invalid-request if there are too
+   * few servers, member-not-found, unknown-machine, or would-lose-quorum if no majority of them is reachable.
+   */
   #choose(voters: Voters, machines: readonly MachineVersion[], old: readonly Assignment[] = []): readonly NodeId[] {
     const { isLive } = this.#servers;
-    const ids = typeof voters === 'number' ? this.#some(voters, machines, old) : [...new Set(voters)];
+    const ids = typeof voters === 'number' ? this.#chooseByCount(voters, machines, old) : [...new Set(voters)];
     if (ids.length === 0) throw new PaxmeshError('invalid-request', 'a group needs at least one member');
-    for (const id of ids) this.#mustFit(id, machines);
+    for (const id of ids) this.#requireMachines(id, machines);
     const down = ids.filter((id) => !isLive(id));
     if (2 * down.length < ids.length) return ids;
     const detail = `the group would have no majority, because this node cannot reach ${down.join(', ')}; start them, or choose others`;
     throw new PaxmeshError('would-lose-quorum', detail);
   }
 
-  #some(count: number, machines: readonly MachineVersion[], old: readonly Assignment[]): readonly NodeId[] {
+  #chooseByCount(count: number, machines: readonly MachineVersion[], old: readonly Assignment[]): readonly NodeId[] {
     const planner = this.#planner();
     for (const adding of this.#adding) planner.moved([], adding);
     const up = planner.candidates(machines);
     const all = planner.candidates(machines, ['up', 'away', 'stopping']);
-    // The group will probably use the machines of this app.
-    const alike = planner.candidates(this.#main.reports.own.map(({ name }) => ({ name, version: 1 })));
+    // A new group hasn't used any machine yet, but will probably use those of this node's app. So servers that have them come
+    // first, then any that are up, and then those that are expected back.
+    const withOwnMachines = planner.candidates(this.#main.reports.own.map(({ name }) => ({ name, version: 1 })));
     let ids: readonly NodeId[] = idsOf(old, 'voter')
       .filter((id) => all.includes(id))
       .slice(0, count);
-    for (const some of [up.filter((id) => alike.includes(id)), up, all]) ids = planner.fill(ids, count, some);
+    for (const tier of [up.filter((id) => withOwnMachines.includes(id)), up, all]) ids = planner.fill(ids, count, tier);
     if (ids.length === count) return ids;
     const detail = `only ${ids.length} of the servers can carry the group, not ${count}; add servers, or ask for fewer members`;
     throw new PaxmeshError('invalid-request', detail);
   }
 
-  #mustFit(id: NodeId, machines: readonly MachineVersion[]): void {
+  #requireMachines(id: NodeId, machines: readonly MachineVersion[]): void {
     this.#addressOf(id);
     const lack = this.#servers.lackOf(id, machines);
     if (lack === null) return;
@@ -114,12 +122,14 @@ export class Placements {
     throw new PaxmeshError('unknown-machine', detail);
   }
 
-  /** A server that has never reported its machines doesn't count. */
-  #mustFitAll(machines: readonly MachineVersion[]): void {
+  /**
+   * Throws unknown-machine if any member of the cluster lacks one of the machines. Skips servers that haven't reported theirs.
+   */
+  #requireMachinesOnAll(machines: readonly MachineVersion[]): void {
     const { tracker, reports } = this.#main;
     for (const { id } of tracker.current.members) {
       const reported = machines.filter(({ name }) => reports.versionOn(id, name) !== null);
-      this.#mustFit(id, reported);
+      this.#requireMachines(id, reported);
     }
   }
 
@@ -129,11 +139,13 @@ export class Placements {
     throw new PaxmeshError('member-not-found', `${id} is not a member of the cluster; add it to ${MAIN} first`);
   }
 
-  /** Resolves when `main` has agreed on other voters. Null: all members of `main`. */
+  /**
+   * Resolves when `main` has committed the new voters, which is before the group moves. Null puts it on all members of `main`.
+   */
   set(id: GroupId, voters: Voters | null, context: RequestContext): Promise<Committed> {
     return this.#change(id, context, (group) => {
       if (voters === null) {
-        this.#mustFitAll(this.#machinesOf(group));
+        this.#requireMachinesOnAll(this.#machinesOf(group));
         return { places: null };
       }
       const ids = this.#choose(voters, this.#machinesOf(group), group.places ?? []);
@@ -141,7 +153,10 @@ export class Placements {
     });
   }
 
-  /** Computes the change again if another one came first. */
+  /**
+   * Proposes a change as a compare-and-set on the placement. If another change is committed first, recomputes it and retries
+   * until the deadline.
+   */
   async #change(
     id: GroupId,
     context: RequestContext,
@@ -161,7 +176,10 @@ export class Placements {
     }
   }
 
-  /** Returns the machines that a group has used. Its own nodes know them before `main` does. */
+  /**
+   * Returns the machines that a group has used. If the group runs here, that includes those that it hasn't reported to `main`
+   * yet. Without such machines, the result is the very array from `main`.
+   */
   #machinesOf({ id, machines }: AddedGroup): readonly MachineVersion[] {
     const used = this.#node.groups.get(id)?.replicated.metadata.versions ?? [];
     const isListed = (name: string, version: number) => machines.some((m) => m.name === name && m.version >= version);
@@ -169,8 +187,9 @@ export class Placements {
     return newer.length === 0 ? machines : [...machines, ...newer];
   }
 
-  /** Returns what `main` says about the members of a group. */
+  /** Returns the interface through which a group reads its intended members from `main`, and reports back. */
   placement(id: GroupId): Placement {
+    // The result is cached, because the group's master compares memberships by identity to skip work.
     let last: { readonly of: readonly unknown[]; readonly wanted: Membership } | null = null;
     const wanted = (): Membership => {
       const [group, main] = [this.#find(id), this.#main.tracker.current];
@@ -181,7 +200,7 @@ export class Placements {
       return last.wanted;
     };
     let isReporting = false;
-    const over = () => {
+    const reportEnded = () => {
       isReporting = false;
     };
     return {
@@ -191,25 +210,29 @@ export class Placements {
       isOutgoing: (node) => isOutgoing(this.#main.tracker.current, node),
       addressOf: (node) => this.#addressOf(node),
       change: (before, after, context) =>
-        this.#change(id, context, (group) => this.#changedBy(group, assignmentsOf(before), assignmentsOf(after))),
+        this.#change(id, context, (group) => this.#placementAfter(group, assignmentsOf(before), assignmentsOf(after))),
       once: (context, commit) => this.#main.proposals.once(context, commit),
-      hasNews: () => this.#newsOf(id) !== null,
+      hasNews: () => this.#pendingReportOf(id) !== null,
       report: () => {
-        const news = isReporting ? null : this.#newsOf(id);
+        const news = isReporting ? null : this.#pendingReportOf(id);
         if (news === null) return;
         isReporting = true;
-        // If it fails, it's still news at the next look.
-        this.#propose(news).then(over, over);
+        // If the proposal fails, the report is still pending at the master's next tick.
+        this.#propose(news).then(reportEnded, reportEnded);
       },
     };
   }
 
-  /** Only makes the difference, because `main` may have changes that the group has not made yet. */
-  #changedBy(group: AddedGroup, before: readonly Assignment[], after: readonly Assignment[]): PlacementChange {
+  /**
+   * Translates a request that changes a group's members from `before` to `after` into a new placement. Only the difference is
+   * applied, because the placement may have earlier changes that the group hasn't carried out yet, and `after` would undo them.
+   */
+  #placementAfter(group: AddedGroup, before: readonly Assignment[], after: readonly Assignment[]): PlacementChange {
     const added = after.filter((each) => !idsOf(before, each.role).includes(each.id));
-    for (const { id } of added) this.#mustFit(id, this.#machinesOf(group));
+    for (const { id } of added) this.#requireMachines(id, this.#machinesOf(group));
     const changed = [...idsOf(added), ...idsOf(before).filter((id) => !idsOf(after).includes(id))];
-    // The standbys of `main` aren't assigned to a group that has its own members.
+    // If the group was on all servers until now, its placement starts from its members, without the standbys that came from
+    // `main`.
     const present = group.places ?? before.filter(({ role }) => role !== 'standby');
     const places = [...present.filter(({ id }) => !changed.includes(id)), ...added];
     const { length: voters } = idsOf(places, 'voter');
@@ -217,8 +240,11 @@ export class Placements {
     return hasSameVoters ? { places } : { places, voters, isNamed: true };
   }
 
-  /** Returns the command that tells `main` what it doesn't know about a group on this node, or null. */
-  #newsOf(id: GroupId): GroupsCommand | null {
+  /**
+   * Returns the command that tells `main` that a placed group has used a new machine or has finished its move, or null if `main`
+   * is up to date.
+   */
+  #pendingReportOf(id: GroupId): GroupsCommand | null {
     const [group, own] = [this.#find(id), this.#node.groups.get(id)];
     if (group === undefined || own === undefined || !isPlaced(group)) return null;
     const machines = this.#machinesOf(group);
@@ -230,13 +256,19 @@ export class Placements {
     return hasArrived ? { op: 'arrive', id, expects: group.version } : null;
   }
 
-  /** Whether a group on this node answers requests. Before it's a member, it has nothing to answer with. */
+  /**
+   * Whether this node answers requests for a local group. It doesn't for a placed group that is still arriving or has moved away,
+   * so those requests are forwarded to a host.
+   */
   serves(group: Group): boolean {
     const placed = this.#placedOf(group);
     return placed === null || (!group.isOutside && isHostOf(this.#node.self, placed));
   }
 
-  /** Returns what a group contributes to the readiness of this node. */
+  /**
+   * Returns a group's readiness checks for this node. A placed group doesn't count if it's moving away, or if it's still arriving
+   * and this node won't vote in it.
+   */
   checksOf(group: Group): readonly ReadyCheck[] {
     const { self } = this.#node;
     const placed = this.#placedOf(group);
@@ -258,7 +290,7 @@ export class Placements {
     return this.#main.replicated.groups.list.added.flatMap((added): readonly Need[] => {
       if (isPlaced(added)) return isHostOf(member, added) ? ['move'] : [];
       const group = this.#node.groups.get(added.id);
-      // This node doesn't know yet whether the group has values.
+      // Without an up-to-date copy of the group, this node must assume that the member has values that no other has.
       if (group === undefined || group.isOutside || !group.health.isCaughtUp) return ['values'];
       const { copyTracker, log, tracker } = group;
       const own = memberOf(tracker.current, member);
@@ -273,7 +305,11 @@ export class Placements {
     return this.#placed.some(({ places }) => idsOf(places).includes(this.#node.self));
   }
 
-  /** Whether no group needs this server for a move, or would lose its majority when another server could take over. */
+  /**
+   * Whether the placed groups let this server stop. It must wait while a group needs it to finish a move, or while the planner
+   * has a move for a group that this server's stop or removal would harm. It never waits for something that can't happen, such as
+   * a move without a quorum.
+   */
   get mayStop(): boolean {
     const { self, groups } = this.#node;
     let planner: Planner | null = null;
@@ -285,6 +321,7 @@ export class Placements {
       const role = memberOf(tracker.current, self)?.role;
       const hasOtherRole = role !== 'voter' && idsOf(group.places).includes(self);
       if (!voters.includes(self) && (role === undefined || hasOtherRole)) return true;
+      // The group is moving, and can finish because all its new voters are connected.
       if (!hasVoters(own, group) && voters.every((id) => tracker.isLive(id))) return false;
       if (!this.#main.tracker.hasQuorum()) return true;
       planner ??= this.#planner();
@@ -294,17 +331,17 @@ export class Placements {
   }
 
   /**
-   * Copies the groups that older servers would leave behind if they stopped now. Called once, when the list of groups is current.
-   * `isNew`: the store was empty at the start.
+   * Makes a new server a standby of the groups that older servers would leave behind if they stopped now, and resolves when it
+   * has the copies. Called once, when the list of groups is current. `isNew` says whether the store was empty at startup.
    */
   async standBy(isNew: boolean): Promise<void> {
     const { self, clock, groups, memory } = this.#node;
     const member = memberOf(this.#main.tracker.current, self);
     const own = () => this.#placed.filter(({ places }) => idsOf(places, 'standby').includes(self));
-    // It may have been restarted before it had all.
+    // A server that is already assigned as a standby continues, because it may have restarted before it had all its copies.
     if (member === undefined || !canVote(member) || !(own().length > 0 || (isNew && !this.hasAny))) return;
     const older = new Set(this.#placed.map(({ id }) => id));
-    while (!this.#closed) {
+    while (!this.#isClosed) {
       const planner = this.#planner();
       const hasCopy = ({ id }: PlacedGroup) => {
         const group = groups.get(id);
@@ -316,7 +353,7 @@ export class Placements {
       this.#copying = [...running, ...next];
       if (this.#copying.length === 0) break;
       const ids = next.slice(0, Math.max(0, 2 * MOVES_MAX - running.length)).map(({ id }) => id);
-      // If it fails, the next round asks again, and /readyz says why `main` doesn't work.
+      // If the proposal fails, the next iteration repeats it, and /readyz reports what's wrong with `main`.
       if (ids.length > 0) await this.#propose({ op: 'stand-by', ids, node: self }).catch(() => undefined);
       await sleep(clock, POLL_MS);
     }
@@ -368,7 +405,11 @@ function hasVoters({ log, tracker }: Group, { places }: PlacedGroup): boolean {
   return isKnown && voters.length === wanted.length && voters.every(({ id }) => wanted.includes(id));
 }
 
-/** A server that was removed from `main` stays a member until another one replaces it. */
+/**
+ * Returns the membership that a placement asks for. A server that was removed from `main` keeps the address that the group has
+ * for it, and stays a member until another one replaces it. If an assigned voter has no known address, the members stay as they
+ * are.
+ */
 function wantedMembers({ places }: PlacedGroup, main: Membership, current: Membership): Membership {
   const members = places.flatMap(({ id, role }): Member[] => {
     const url = (memberOf(main, id) ?? memberOf(current, id))?.url;
@@ -378,7 +419,7 @@ function wantedMembers({ places }: PlacedGroup, main: Membership, current: Membe
   return lacksVoter ? current : { ...current, members };
 }
 
-/** Returns the assignments of these members, after all changes that have begun. */
+/** Returns the assignments that these members will have once all pending replacements, removals and promotions are complete. */
 function assignmentsOf(members: readonly Member[]): readonly Assignment[] {
   return members
     .filter(({ successor, isLeaving }) => successor === undefined && isLeaving === undefined)

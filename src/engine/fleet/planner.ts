@@ -1,5 +1,16 @@
-// Decides which servers host a group. It only computes, so the master of `main` uses it to move groups, and a server that is told
-// to stop uses it to find out whether it must wait for that. docs/decisions/0070-groups-move-rarely.md has the reasons.
+// Computes which servers should host each placed group. It has no side effects, so the master of `main` uses it to move groups,
+// and a stopping server uses it to predict whether the master will move one, and whether it must therefore wait.
+//
+// Three ideas shape the plans:
+//
+// - Groups move rarely. A move copies the whole group, and a server that's down usually comes back, so it keeps its groups for
+//   ten minutes. The cost is that those groups lack a voter for that long after a crash.
+// - Groups prefer copysets: sets of servers that already vote in a group together. With many groups on random servers, losing any
+//   two disks would cost some group its majority. With few copysets, most pairs of servers share no group.
+// - New servers copy groups in advance, as standbys, and aren't ready before that. In a deploy, the platform might kill the old
+//   servers two minutes after the new ones are ready, which is too late to start copying. The cost is extra copies for an hour.
+//
+// A server's load is the number of placed groups in which it votes. Size, traffic and zones are ignored.
 import type { NodeId } from '../../core/ids.js';
 import { type Member, type Membership, memberOf } from '../../core/membership.js';
 import { requestedRole } from '../../core/membership-change.js';
@@ -13,8 +24,11 @@ import {
 } from '../../state/system/groups.js';
 
 /**
- * `stopping`: told to stop, and probably restarts. `stopped`: told to stop, and has not returned in half a minute. `lost`: away for ten
- * minutes, or removed from the cluster.
+ * - `up`: connected.
+ * - `stopping`: still connected, but told to stop. It will probably restart.
+ * - `away`: disconnected, and expected back.
+ * - `stopped`: told to stop, and disconnected for half a minute.
+ * - `lost`: disconnected for ten minutes, or removed from the cluster.
  */
 export type Presence = 'up' | 'away' | 'stopping' | 'stopped' | 'lost';
 
@@ -25,17 +39,19 @@ export interface Servers {
   isLive(id: NodeId): boolean;
   /** Whether the server has been away for half a minute. */
   isGone(id: NodeId): boolean;
-  /** Returns a machine that the server's app lacks in this version, or null. */
+  /** Returns one of `machines` that the server's app lacks or only has in an older version, or null if it has them all. */
   lackOf(id: NodeId, machines: readonly MachineVersion[]): MachineVersion | null;
 }
 
-/** Servers that share no group yet only get one together if they host less than this share of the groups of those that do. */
-const RELIEF = 0.8;
+/**
+ * A new copyset, or a move for balance, is only worthwhile if the load of its servers is below this share of the alternative's.
+ */
+const LOAD_RATIO = 0.8;
 
 export class Planner {
   readonly #servers: Servers;
   readonly #groups: readonly PlacedGroup[];
-  /** In how many groups each server votes. */
+  /** The number of groups in which each server votes. */
   readonly #loads = new Map<NodeId, number>();
   /** The sets of servers that vote in a group together. */
   readonly #copysets = new Map<string, readonly NodeId[]>();
@@ -46,7 +62,7 @@ export class Planner {
     for (const { places } of this.#groups) this.#count(places, 1);
   }
 
-  /** Takes a change into account that the list does not have yet. */
+  /** Updates the loads and copysets for a planned change that isn't in the list of groups yet. */
   moved(before: readonly Assignment[], after: readonly Assignment[]): void {
     this.#count(before, -1);
     this.#count(after, 1);
@@ -69,18 +85,22 @@ export class Planner {
     return main.members.filter((member) => canVote(member) && fits(member)).map(({ id }) => id);
   }
 
-  /** Returns `kept` with the least busy of `candidates`, up to `count` servers. Prefers servers that already share a group. */
+  /**
+   * Extends `kept` to at most `count` servers with the least loaded `candidates`. Completes an existing copyset instead, unless
+   * its servers are much busier.
+   */
   fill(kept: readonly NodeId[], count: number, candidates: readonly NodeId[]): readonly NodeId[] {
     const others = candidates.filter((id) => !kept.includes(id));
-    const idle = others.sort((a, b) => this.#loadOf([a]) - this.#loadOf([b]));
-    const fresh = idle.slice(0, Math.max(0, count - kept.length));
-    const [known] = [...this.#copysets.values()]
-      .filter((set) => set.length === kept.length + fresh.length && kept.every((id) => set.includes(id)))
+    const byLoad = others.sort((a, b) => this.#loadOf([a]) - this.#loadOf([b]));
+    const leastLoaded = byLoad.slice(0, Math.max(0, count - kept.length));
+    const [fromCopyset] = [...this.#copysets.values()]
+      .filter((set) => set.length === kept.length + leastLoaded.length && kept.every((id) => set.includes(id)))
       .map((set) => set.filter((id) => !kept.includes(id)))
-      .filter((added) => added.every((id) => idle.includes(id)))
+      .filter((added) => added.every((id) => byLoad.includes(id)))
       .sort((a, b) => this.#loadOf(a) - this.#loadOf(b));
-    const isKnown = known !== undefined && this.#loadOf(fresh) >= RELIEF * this.#loadOf(known);
-    return [...kept, ...(isKnown ? known : fresh)];
+    const usesCopyset =
+      fromCopyset !== undefined && this.#loadOf(leastLoaded) >= LOAD_RATIO * this.#loadOf(fromCopyset);
+    return [...kept, ...(usesCopyset ? fromCopyset : leastLoaded)];
   }
 
   /** Whether enough of its servers are connected for the group to change its members. */
@@ -89,16 +109,20 @@ export class Planner {
     return 2 * [...new Set([...voters, ...movesFrom])].filter(this.#servers.isLive).length > voters.length;
   }
 
-  /** Whether a new server can expect a copy of the group. It may not be connected to all servers yet. */
+  /**
+   * Whether a majority of the group's voters is probably running, so that a new server can expect to get a copy. This uses
+   * `isGone` instead of `isLive`, because a new server may not have connected to all others yet.
+   */
   canCopy({ places }: PlacedGroup): boolean {
     const voters = idsOf(places, 'voter');
     return 2 * voters.filter(this.#servers.isGone).length < voters.length;
   }
 
-  /** Whether the group loses its majority when the servers that were told to stop have done so. */
+  /** Whether the group will have no majority once its stopping voters have exited. */
   isAtRisk({ places }: PlacedGroup): boolean {
     const presences = idsOf(places, 'voter').map(this.#servers.presenceOf);
-    // Fewer than three voters never survive a restart, and their owner has accepted that.
+    // A group with fewer than three voters is unavailable during every restart, which its owner has accepted. So it's only worth
+    // moving if a standby can take over.
     if (presences.length < 3 && idsOf(places, 'standby').length === 0) return false;
     const up = presences.filter((presence) => presence === 'up');
     return presences.includes('stopping') && 2 * up.length <= presences.length;
@@ -114,16 +138,20 @@ export class Planner {
     const candidates = this.candidates(machines);
     const standbys = idsOf(places, 'standby').filter((id) => candidates.includes(id));
     const isAtRisk = this.isAtRisk(group);
+    // A group at risk can't wait for anyone to return, so it tries to replace every voter that isn't up.
     const staying = (...leaving: readonly Presence[]) =>
       voters.filter((id) => (isAtRisk ? presenceOf(id) === 'up' : !leaving.includes(presenceOf(id))));
-    // A standby has the data already, so it also replaces a server that might still return.
-    const copied = this.fill(staying('stopped', 'lost'), count, standbys);
-    const next = new Set(this.fill([...new Set([...copied, ...staying('lost')])].slice(0, count), count, candidates));
-    // A member stays assigned if no other server is free.
+    // Standbys come first. They already have the data, so they also replace `stopped` voters, which might still return.
+    const withStandbys = this.fill(staying('stopped', 'lost'), count, standbys);
+    // Any other server would need a full copy, so it only gets the slots that are left after the voters that aren't `lost`.
+    const next = new Set(
+      this.fill([...new Set([...withStandbys, ...staying('lost')])].slice(0, count), count, candidates),
+    );
+    // If there are too few candidates, former voters keep their slots as long as they're in the cluster, connected ones first.
     const members = voters.filter((id) => memberOf(main, id) !== undefined);
     for (const id of [...members.filter(isLive), ...members]) if (next.size < count) next.add(id);
     if (next.size === 0) return null;
-    // An observer was asked for, so it stays for as long as it's a member.
+    // A `lost` standby is dropped. An observer was assigned by an operator, so it stays for as long as it's in the cluster.
     const stays = ({ id, role }: Assignment) =>
       role === 'standby' ? presenceOf(id) !== 'lost' : memberOf(main, id) !== undefined;
     const rest = places.filter((each) => each.role !== 'voter' && !next.has(each.id) && stays(each));
@@ -131,7 +159,10 @@ export class Planner {
     return isSame && voters.every((id) => next.has(id)) ? null : [...asVoters([...next]), ...rest];
   }
 
-  /** Returns a move from busy servers to idle ones, or null if the load is about even. Servers that were named keep their groups. */
+  /**
+   * Returns one move from busy servers to idle ones, or null if the load is about even. Never moves a group whose servers an
+   * operator has named.
+   */
   fairer(): { readonly group: PlacedGroup; readonly places: readonly Assignment[] } | null {
     const loadOf = ({ places, voters }: PlacedGroup) => this.#loadOf(idsOf(places, 'voter')) / voters;
     const movable = this.#groups.filter(({ isNamed }) => !isNamed);
@@ -140,15 +171,15 @@ export class Planner {
       const next = this.fill([], voters.length, this.candidates(group.machines));
       const from = voters.filter((id) => !next.includes(id));
       const to = next.filter((id) => !voters.includes(id));
-      if (to.length === from.length && this.#loadOf(to) + to.length < RELIEF * this.#loadOf(from))
+      if (to.length === from.length && this.#loadOf(to) + to.length < LOAD_RATIO * this.#loadOf(from))
         return { group, places: withVoters(group.places, next) };
     }
     return null;
   }
 
   /**
-   * Returns the groups that a new server should copy, because their servers might be about to stop: at most twice as many as the
-   * busiest server has, and those of the oldest servers first.
+   * Returns the groups that a new server should copy in case it's about to replace older servers. The groups of the oldest
+   * servers come first, and the new server ends up with at most twice as many as the busiest one has.
    */
   copiesFor(id: NodeId): readonly PlacedGroup[] {
     const { main, lackOf } = this.#servers;
@@ -158,12 +189,15 @@ export class Planner {
       const hasRoom = idsOf(group.places, 'standby').length < group.voters;
       return hasRoom && !idsOf(group.places).includes(id) && this.canCopy(group) && lackOf(id, group.machines) === null;
     });
-    const most = 2 * Math.max(0, ...this.#loads.values());
-    return wanted.sort((a, b) => ageOf(a) - ageOf(b)).slice(0, Math.max(0, most - own.length));
+    const groupsMax = 2 * Math.max(0, ...this.#loads.values());
+    return wanted.sort((a, b) => ageOf(a) - ageOf(b)).slice(0, Math.max(0, groupsMax - own.length));
   }
 }
 
-/** An operator has decided that observers and learners never vote. */
+/**
+ * Whether the planner can give this member of `main` a vote in a group. An operator who has made it an observer or a learner
+ * doesn't want it to vote.
+ */
 export function canVote(member: Member): boolean {
   return member.role === 'standby' || requestedRole(member) === 'voter';
 }

@@ -1,5 +1,9 @@
-// Groups keep working without `main`, so a token or a group that `main` has removed still works on servers that are cut off from it.
-// A removal is therefore only confirmed when a majority of each group that it concerns has applied it.
+// Confirms that the removal of a group or a token has taken effect.
+//
+// Groups keep working without `main`, so a token or a group that `main` has removed still works on servers that are cut off from
+// it. A removal is therefore only confirmed when a majority of each affected group's voters has applied that instance of `main`.
+// Until then, the name of a removed placed group stays taken, because two groups with the same name could otherwise both accept
+// writes.
 import type { InstanceId, Millis, NodeId } from '../../core/ids.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
@@ -33,8 +37,9 @@ export class Removals {
   }
 
   /**
-   * Resolves when a majority of each group has applied this instance of `main`. Throws proposal-timeout with the outcome `committed`
-   * after half of the remaining time, so that the caller is still there to hear it. `what` names the removed thing.
+   * Resolves when a majority of each group has applied this instance of `main`. Throws proposal-timeout with the outcome
+   * `committed` after half of the remaining time, so that the error reaches the client before its own timeout. `what` names the
+   * removed thing in that error.
    */
   async confirm(
     what: string,
@@ -46,7 +51,7 @@ export class Removals {
     const aware = new Set<NodeId>();
     for (const until = shareOf(context, clock, 1 / 2); ; await sleep(clock, RETRY_MS)) {
       const answerMs = Math.min(ANSWER_MS, shareOf(context, clock, 1 / 2) - clock.now());
-      const servers = await this.#unaware(instance, groups, aware, answerMs);
+      const servers = await this.#pollUnaware(instance, groups, aware, answerMs);
       if (servers.length === 0) return;
       if (clock.now() < until) continue;
       const detail = `${what} was removed, but might still work on servers that have not heard of it (${servers.join(', ')}); reconnect them, or stop them and remove them from the cluster`;
@@ -57,29 +62,32 @@ export class Removals {
   /** Returns the task of `main`'s master that frees the names of removed groups, once their servers have heard of it. */
   task(): MasterTask {
     const unconfirmed = () => this.#node.main().replicated.groups.list.unconfirmed;
-    let isLooking = false;
+    let isRunning = false;
     const done = () => {
-      isLooking = false;
+      isRunning = false;
     };
-    const look = () => {
-      if (isLooking) return;
-      isLooking = true;
-      // If it fails, the next look tries again.
+    const tick = () => {
+      if (isRunning) return;
+      isRunning = true;
+      // If this fails, the next tick tries again.
       this.#freeNames(unconfirmed()).then(done, done);
     };
-    return { everyMs: ANSWER_MS, hasWork: () => unconfirmed().length > 0, look };
+    return { everyMs: ANSWER_MS, hasWork: () => unconfirmed().length > 0, look: tick };
   }
 
   async #freeNames(groups: readonly UnconfirmedRemoval[]): Promise<void> {
     const { tracker, proposals } = this.#node.main();
     const aware = new Set<NodeId>();
-    await this.#unaware(Math.max(...groups.map(({ instance }) => instance)), groups, aware);
+    await this.#pollUnaware(Math.max(...groups.map(({ instance }) => instance)), groups, aware);
     const confirmed = groups.filter((group) => unawareOf(group, tracker.current, aware).length === 0);
     await Promise.all(confirmed.map(({ id }) => proposals.submitSystem(GROUPS, jsonDraft({ op: 'confirm', id }))));
   }
 
-  /** Asks the servers that aren't in `aware` yet, adds those that have the instance, and returns those that the groups still need. */
-  async #unaware(
+  /**
+   * Asks the servers that aren't in `aware` yet, and adds those that have applied the instance. Returns the servers that haven't,
+   * in the groups that still lack a majority.
+   */
+  async #pollUnaware(
     instance: InstanceId,
     groups: readonly HostedGroup[],
     aware: Set<NodeId>,

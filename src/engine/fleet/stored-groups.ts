@@ -1,4 +1,4 @@
-// What the store of this node has of groups that don't run on it: copies that have moved away, and groups that were removed.
+// Inspects and deletes the stored data of groups that don't run on this node, because they have moved away or were removed.
 import type { GroupId, InstanceId, NodeId } from '../../core/ids.js';
 import { INSTANCE_MAX } from '../../core/limits.js';
 import type { Membership } from '../../core/membership.js';
@@ -8,8 +8,8 @@ import { DELETED, type LogStore, replacedIn, type StoredGroup } from '../log-sto
 import type { EventLoop } from '../loop/event-loop.js';
 
 /**
- * Marks a group that has left this node without being deleted, so that it isn't read at each start. Its `firstStream` is the first
- * instance that may have a value of a stream.
+ * Variable that marks a group whose log was kept when it moved away, so that it isn't opened at each start. Its `firstStream` is
+ * the first instance that may have a value of a stream.
  */
 const KEPT = 'kept';
 /** The value of a variable that only marks a group. */
@@ -34,7 +34,10 @@ export class StoredGroups {
     return (await this.#store.groups()).filter((id) => id !== MAIN);
   }
 
-  /** Returns the group that this one continues after `recover --group`, and the instance at which it does, or null. */
+  /**
+   * If `recover --group` has written this group, returns the id that it had before, and the instance of the recovery. Otherwise,
+   * or if that command was interrupted, returns null.
+   */
   async predecessorOf(successor: GroupId): Promise<{ readonly id: GroupId; readonly at: InstanceId } | null> {
     const replaced = replacedIn(await this.#store.variables(successor));
     return replaced === undefined || replaced.id === null ? null : { id: replaced.id, at: replaced.version };
@@ -58,12 +61,16 @@ export class StoredGroups {
   async keptCopy(id: GroupId): Promise<KeptCopy | null> {
     const json = (await this.#store.variables(id)).get(KEPT);
     if (json === undefined) return null;
-    // The log can have grown since it was marked, if the group began to return and this node crashed before it was a member again.
+    // The log can have grown since it was marked, if the group began to return and this node crashed before it was a member
+    // again.
     const { firstStream = 0 }: { firstStream?: InstanceId } = JSON.parse(json);
     return { mayHaveStreams: firstStream < endOf(await this.#store.load(id, INSTANCE_MAX)) };
   }
 
-  /** Keeps the log of a group that has moved, because no checkpoint could replace it if the group returns. */
+  /**
+   * Marks the log of a moved group as kept. This is for groups with a machine that doesn't support snapshots: after `deleteCopy`,
+   * this node would need a checkpoint to rejoin, and such a group never has one.
+   */
   async keepCopy(id: GroupId, { mayHaveStreams }: KeptCopy): Promise<void> {
     const end = await this.#endOfLog(id);
     const json = JSON.stringify({ version: -1, firstStream: mayHaveStreams ? 0 : end });
@@ -71,8 +78,8 @@ export class StoredGroups {
   }
 
   /**
-   * Deletes the log and the state of a group that has moved. It may return, and this node must then not vote again where it has voted
-   * before. So the store keeps the promise, and where the log ended.
+   * Deletes the log and the checkpoints of a group that has moved away. If the group returns, this node must not vote again in
+   * instances whose votes it has deleted. So the store keeps the promise, and the position where the log ended.
    */
   async deleteCopy(id: GroupId): Promise<void> {
     const end = await this.#endOfLog(id);
@@ -98,7 +105,7 @@ export class StoredGroups {
 
   /** Keeps this node out of the group until it has a checkpoint with all instances before `end`. */
   async #requireCheckpoint(id: GroupId, end: InstanceId): Promise<void> {
-    // Both are in the same flush.
+    // Both writes are queued in the same turn, so they are flushed atomically.
     await Promise.all([
       this.#loop.writeDurably(id, { type: 'variable', name: CHECKPOINT_VARIABLE, json: NO_CHECKPOINT }),
       this.#loop.writeDurably(id, { type: 'begin', instance: end }),
