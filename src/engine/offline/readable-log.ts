@@ -17,13 +17,13 @@ export interface ReadableLog {
   readonly votes: readonly LogRecord[];
 }
 
-/** Only looks at the instances in `wanted`. */
+/** Reads the instances in `wanted`, and returns which of them are intact. */
 export async function readableLog(store: LogStore, group: GroupId, wanted: InstanceRange): Promise<ReadableLog> {
   const { detached = [], firstKept, last, variables } = await store.load(group, Number.MAX_SAFE_INTEGER);
   const checkpoint = checkpointOf(variables);
   // The newest record can be a vote, which was chosen if the checkpoint ends with it.
   const isChosen = last?.chosen || (last?.instance === checkpoint?.instance && last?.checksum === checkpoint?.checksum);
-  // If it's damaged, the log still goes at least as far as the checkpoint.
+  // If the newest record is damaged, `last` is null. The records are then tried up to the checkpoint.
   const end = last === null ? (checkpoint?.instance ?? -1) + 1 : last.instance + Number(isChosen);
   const undecided = clipRanges([...undecidedIn(variables), { first: end, end: end + 1 }], wanted);
   const stored = without(clipRanges([...detached, { first: firstKept, end }], wanted), [
@@ -43,7 +43,10 @@ export async function readableLog(store: LogStore, group: GroupId, wanted: Insta
   return { store, ranges: unionOf(ranges), votes };
 }
 
-/** Returns the logs with the votes among their ranges that lead to the next instance of any log, or to the checkpoint that ends them. */
+/**
+ * Returns the logs, with each vote that was provably chosen added to its log's ranges. Each checksum covers all earlier
+ * instances, so a vote was chosen if any log's next instance follows from it, or if the checkpoint ends with its checksum.
+ */
 export async function withChosenVotes(
   logs: readonly ReadableLog[],
   group: GroupId,

@@ -1,6 +1,10 @@
-// Continues a group from the store of one node, after the quorum was permanently lost. The log is kept, and an open vote
-// becomes chosen, because it may have been acknowledged. Values that were acknowledged elsewhere and never reached this
-// store are lost.
+// Plans how a group continues from the store of one node after it has permanently lost its majority. Nothing is written here, so
+// the same plan serves as the preview of `paxmesh recover`.
+//
+// The plan starts at the store's checkpoint, and replays the log after it to verify the checksums and to find the last
+// membership. If the log ends with an open vote, that vote becomes chosen, because the lost members may have completed a majority
+// for it and acknowledged it. The record of new-cluster.ts follows. Values that were acknowledged elsewhere and never reached
+// this store are lost.
 import { type Ballot, compareBallots, NO_BALLOT } from '../../core/ballot.js';
 import { CHECKSUM_START } from '../../core/checksum.js';
 import type { RecordWrite } from '../../core/effects.js';
@@ -38,8 +42,8 @@ import {
 import { afterRecord, type LogEnd, MEMBERSHIP_VARIABLE, newClusterAfter, variable } from './new-cluster.js';
 import { repairedLog } from './repaired-log.js';
 
-/** Nothing replaces what only this store had. */
-const INSTEAD = '; recover another member, or start a node with an empty store and restore a backup';
+/** Appended to errors about damage that can't be repaired from this store. */
+const DAMAGE_ADVICE = '; recover another member, or start a node with an empty store and restore a backup';
 
 export class NotRecoverable extends Error {
   override readonly name = 'NotRecoverable';
@@ -50,12 +54,14 @@ export interface RecoveryOptions {
   readonly storeId: StoreId;
   /** The new address of this node; null keeps the old one. */
   readonly url: string | null;
-  /** The original may run, so the copy gets a new id in any case. */
+  /**
+   * Set if the store is a copy whose original may still be running. The group then gets a new gid even if it has no other member.
+   */
   readonly isCopy?: boolean;
-  /** The identity of the store that is read, if the group continues in another one. It may be that of another node. */
+  /** If the group continues in a different store, the identity of the store that is read. That one can belong to another node. */
   readonly from?: StoreId;
   readonly newGid: string;
-  /** Wall clock. */
+  /** Wall-clock time of the recovery, in milliseconds since the epoch. */
   readonly atMs: number;
 }
 
@@ -65,7 +71,7 @@ export interface GroupRecovery {
   readonly after: Membership;
   /** The member whose log continues. */
   readonly source: NodeId;
-  /** Where the log follows the checkpoint, or its beginning. */
+  /** Where the replay starts: right after the checkpoint, or at instance 0 if there's no usable checkpoint. */
   readonly start: LogEnd;
   /** Reads the instances from `start` on, including those that other stores supply. */
   readonly log: Pick<LogStore, 'read'>;
@@ -75,7 +81,9 @@ export interface GroupRecovery {
   readonly closes: InstanceId | null;
   /** The ballot of that vote. */
   readonly closedBallot: Ballot;
-  /** The store had given up the log below this instance, or 0 if it did that because of an instance that is now lost. */
+  /**
+   * The log below this instance has expired. It's 0 if the store's record of that depends on an instance that the recovery loses.
+   */
   readonly forgottenBefore: InstanceId;
   /** Reasons why acknowledged values may be missing in this store, or the state may be wrong. */
   readonly warnings: readonly string[];
@@ -83,8 +91,9 @@ export interface GroupRecovery {
 }
 
 /**
- * Returns null when the group was never created, was removed, or has left this store or not reached it, and when this node is its only member and can
- * vote. Throws NotRecoverable, StoreUnusable.
+ * Returns null if there's nothing to recover: the group was never created, was removed, has left this store or hasn't fully
+ * arrived in it, or this node is its only member and can vote. Damaged records are read from `others` if possible. Throws
+ * NotRecoverable, StoreUnusable.
  */
 export async function planRecovery(
   store: LogStore,
@@ -96,6 +105,7 @@ export async function planRecovery(
   const variables = await store.variables(group);
   mustKnow(protocolIn(variables));
   if (variables.has(DELETED) || variables.get(CHECKPOINT_VARIABLE) === NO_CHECKPOINT) return null;
+  // An interrupted `recover --group` has left this incomplete copy.
   if (replacedIn(variables)?.id === null) return null;
   if (from !== undefined && !isComplete(checkpointOf(variables))) {
     throw new NotRecoverable(`group ${nameOf(group)}: its state is in the database of a machine, and cannot be copied`);
@@ -106,9 +116,10 @@ export async function planRecovery(
   const closing: RecordWrite[] = vote === null ? [] : [{ ...vote, type: 'record', chosen: true }];
   const end = closing.reduce(afterRecord, found.end);
   const before = end.membership;
+  // A log that ends before an earlier recovery has the group's former gid and members, and is no usable copy.
   if (before.gid === null || (group !== MAIN && end.next <= announcedIn(variables).instance)) return null;
   const member = from === undefined ? memberOf(before, self) : before.members.find(({ store }) => store === from);
-  // A node that was about to get the group, or has lost it, has no vote to add.
+  // This node isn't a member, because the group was still moving to it or had moved away.
   if (member === undefined && (from !== undefined || group !== MAIN)) return null;
   const advice = `use the name and the store of one of these: ${before.members.map(({ id }) => id).join(', ')}`;
   if (member === undefined) throw new NotRecoverable(`group ${nameOf(group)}: ${self} is not a member; ${advice}`);
@@ -120,15 +131,17 @@ export async function planRecovery(
   const founder = { id: self, url, role: 'voter', store: storeId } as const;
   const ballot = { round: highestRound(stored) + 1, node: self };
   const cluster = newClusterAfter(end, { gid: options.newGid, founder, atMs: options.atMs }, ballot);
-  // The lost instance might have moved values of streams. They must then be copied from another store, or count as lost.
+  // The store may have trimmed its log because of a move of stream values that's in an instance after the recovered log. Without
+  // that instance, the state still expects the values in their old place. They must then be copied from another store or be
+  // reported as lost, and must not count as expired.
   const forgotten = forgottenIn(variables);
   const isTrimJustified = forgotten.asOf < end.next;
   const writes = [
-    ...beginning(stored, found.end.next),
+    ...beginAfterCheckpoint(stored, found.end.next),
     ...closing,
     ...resetNewerVariables(stored, end.next),
     ...(isTrimJustified ? [] : [variable(FORGOTTEN_VARIABLE, { version: -1, before: 0 })]),
-    // The store may have been replaying the log up to an earlier recovery.
+    // Clear the announcement of an earlier recovery that the store may have been catching up to. This recovery supersedes it.
     ...(variables.has(ANNOUNCED_VARIABLE) ? [variable(ANNOUNCED_VARIABLE, { version: -1, ...NO_RECOVERY })] : []),
     ...cluster.writes,
   ];
@@ -168,6 +181,9 @@ interface Found extends Pick<GroupRecovery, 'start' | 'log'> {
   readonly lostVote: string | null;
 }
 
+/**
+ * Finds the end of the chosen log, and the open vote after it. Throws NotRecoverable if the state at that end can't be rebuilt.
+ */
 async function readEnd(store: LogStore, group: GroupId, others: readonly LogStore[]): Promise<Found> {
   const checkpoint = checkpointOf(await store.variables(group));
   const membership = checkpoint === null ? null : await membershipIn(store, group, checkpoint);
@@ -178,12 +194,12 @@ async function readEnd(store: LogStore, group: GroupId, others: readonly LogStor
   const { open, lostVote } = startingPoint(stored, base);
   if (firstKept > from) {
     throw new NotRecoverable(
-      `group ${nameOf(group)}: the log begins at ${firstKept}, and there is no readable checkpoint with the state before that${INSTEAD}`,
+      `group ${nameOf(group)}: the log begins at ${firstKept}, and there is no readable checkpoint with the state before that${DAMAGE_ADVICE}`,
     );
   }
   const known = last === null ? open : last.instance + (last.chosen ? 1 : 0);
   if (open < known)
-    throw new NotRecoverable(`group ${nameOf(group)}: instance ${open} is damaged or missing${INSTEAD}`);
+    throw new NotRecoverable(`group ${nameOf(group)}: instance ${open} is damaged or missing${DAMAGE_ADVICE}`);
   const founded = stored.variables.get(FIRST_MEMBERS);
   const first = founded === undefined ? NO_MEMBERS : (JSON.parse(founded) as Membership);
   const start = { next: from, checksum: base?.checksum ?? CHECKSUM_START, membership: membership ?? first };
@@ -224,15 +240,19 @@ function highestRound({ promised, last }: StoredGroup): number {
   return last.ballot.round;
 }
 
-/** When a checkpoint reaches further than the log, the log continues after the checkpoint, and its values stay. */
-function beginning({ last, firstKept }: StoredGroup, next: InstanceId): StoreWrite[] {
-  // There's also no last record if only the newest one is damaged.
+/**
+ * If the checkpoint is ahead of the log, returns a write that makes the log begin after the checkpoint. The older records are
+ * detached instead of deleted, so their values stay readable.
+ */
+function beginAfterCheckpoint({ last, firstKept }: StoredGroup, next: InstanceId): StoreWrite[] {
+  // `last` is also null if only the newest record is damaged, so there may still be older records to keep.
   const detachesBefore = last === null ? next : last.instance + Number(last.chosen);
   return (last?.instance ?? firstKept - 1) < next - 1 ? [{ type: 'begin', instance: next, detachesBefore }] : [];
 }
 
 /**
- * Resets variables that a lost instance has set. Otherwise every start would report that the end of the log is missing.
+ * Resets the variables that were set by instances after the recovered log. Otherwise every start would take them as a sign that
+ * the store has lost the end of its log, and the node wouldn't vote (group/starting-point.ts).
  */
 function resetNewerVariables({ variables }: StoredGroup, instance: InstanceId): StoreWrite[] {
   return [...variables].flatMap(([name, json]) => {

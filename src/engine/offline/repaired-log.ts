@@ -4,8 +4,11 @@ import { isChain } from '../group/log/checksum.js';
 import type { LogStore, StoredGroup } from '../log-store.js';
 
 /**
- * Returns a log that reads damaged records from other stores, and the group with its remaining damage. A copy is only used if
- * the next record's checksum follows from it, which rules out an outvoted vote. The newest record has no such proof.
+ * Returns a view of a store's log that reads damaged records from other stores, and the stored group with the damage that
+ * remains.
+ *
+ * Another store's record could be a vote for a value that wasn't chosen. So it's only used if the checksum of the next record
+ * follows from it, which is why the repair works backward. The newest record has no successor, and can't be repaired.
  */
 export async function repairedLog(
   store: LogStore,
