@@ -1,5 +1,33 @@
-// Backs up all groups while they keep working. Other nodes send those that this one doesn't host. Restoring needs no running
-// node: see offline/restore-backup.ts.
+// Online backups. Any node can stream a backup of all groups while they keep working, and fetches the groups that it doesn't host
+// from other nodes. A restore needs no running node: see offline/restore-backup.ts.
+//
+// A checkpoint isn't enough for a backup, because the values of streams only exist in the log. So a backup has two phases:
+//
+//     capture, before the first byte            stream, at the speed of the download
+//     main first, then all other groups         header | state | state | ... | log | log | ... | end mark
+//     |                                                                                                |
+//     +------------------------- each group's log is held against trimming ----------------------------+
+//
+// `main` comes first, because its state lists the other groups. Each group is captured at its own instance, so a backup isn't
+// atomic across groups. Another host sends its groups through a tunnel, as an archive of their own, which this node merges into
+// its stream.
+//
+// A captured state can refer to values that expire before the download reaches them. The node that captured a group therefore
+// postpones trimming it until the download ends. It only remembers this hold in memory, so a crash leaves nothing to clean up,
+// and the HTTP server disconnects a stalled download after about three minutes.
+//
+// The hold has two limits. A node that's short of space trims anyway, because a slow download must not make the cluster refuse
+// writes. And the other members hold nothing for a node that reads from them, because it's still copying the log or has a damaged
+// record. In both cases, the backup fails if one of its values has expired and can no longer be read.
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. Each group is captured after a read barrier. Otherwise a lagging node could omit writes that were acknowledged before the
+//    call.
+// 2. The hold begins in the same turn as the capture. Otherwise a trim in between could delete values that the state refers to.
+// 3. An instance is only saved as a hole if the cluster has lost it. If it has merely expired during the download, the backup
+//    fails, because a restore would turn a value that the captured state still needs into a lost one.
+// 4. A backup that fails midway has no end mark, so a restore can't mistake it for a complete one.
 import { finished, pipeline } from 'node:stream/promises';
 import type { InstanceId, NodeId } from '../../core/ids.js';
 import {
@@ -28,11 +56,11 @@ const PAGE_BYTES = 512 * 1024;
 const PAGE_INSTANCES = 1000;
 
 const SERVICE = 'backup';
-/** Groups can be added, moved or removed while they're captured. */
+/** A capture is retried, because a group can be added, moved or removed while it runs. */
 const ATTEMPTS_MAX = 3;
 const RETRY_MS = 500;
 const RETRYABLE_CODES: readonly string[] = ['group-not-found', 'catching-up'];
-/** An error names this many groups. */
+/** Maximum number of other groups that an error message lists. */
 const NAMES_MAX = 10;
 
 export interface BackupUses {
@@ -55,7 +83,10 @@ export interface BackupOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The snapshots of some groups. They must be read in their order, and before the log. */
+/**
+ * The captured states and logs of some groups. The states must be read in order, and before the log, because they can all come
+ * from one tunnel.
+ */
 interface Captured {
   readonly groups: readonly { readonly described: ArchivedGroup; readonly state: AsyncIterable<Uint8Array> }[];
   readonly log?: AsyncIterable<ArchivedValues>;
@@ -63,9 +94,11 @@ interface Captured {
 }
 
 /**
- * Resolves when the state is captured, with everything that was acknowledged before the call. If reading it fails later,
- * the stream ends with an error and without its end mark. Throws halted, no-quorum, catching-up, or command-rejected if a machine
- * cannot write a snapshot, with the names of the groups. The caller must read the stream to its end, or fire `signal`.
+ * Resolves with the backup's stream once all states are captured. They include every write that was acknowledged before the call.
+ * Throws halted, no-quorum, catching-up, or command-rejected if a machine cannot write a snapshot, with the names of the groups.
+ * If reading fails later, the stream ends with an error and without its end mark.
+ *
+ * The caller must read the stream to its end or abort `signal`, because the logs are held until then.
  */
 export async function backUp(
   uses: BackupUses,
@@ -104,7 +137,7 @@ function refusalOf({ group, code, reason }: MissingGroup, others: readonly Missi
 
 /** The logs are held, and the tunnels stay open, until `ended` resolves. */
 async function captureCluster(uses: BackupUses, ended: Promise<void>): Promise<readonly Captured[]> {
-  const main = await capture(MAIN, uses, ended).catch(without([MAIN]));
+  const main = await capture(MAIN, uses, ended).catch(asMissing([MAIN]));
   if (!('added' in main)) return [main];
   const byHost = new Map<NodeId, string[]>();
   const locate = async (name: string): Promise<Captured[]> => {
@@ -114,37 +147,40 @@ async function captureCluster(uses: BackupUses, ended: Promise<void>): Promise<r
   };
   const names = main.added.map(({ name }) => name);
   const elsewhere = names.filter((name) => uses.group(name) === undefined);
-  const lost = await Promise.all(elsewhere.map((name) => locate(name).catch(without([name]))));
-  const here = names
+  const withoutHost = await Promise.all(elsewhere.map((name) => locate(name).catch(asMissing([name]))));
+  const local = names
     .filter((name) => !elsewhere.includes(name))
-    .map((name) => capture(name, uses, ended).catch(without([name])));
+    .map((name) => capture(name, uses, ended).catch(asMissing([name])));
   const fetch = async (node: NodeId, groups: readonly string[]): Promise<Captured> => {
     const tunnel = uses.calls.open(node, SERVICE, groups);
     void ended.then(() => tunnel.destroy());
     await resultIn(tunnel, node, false);
-    return received(tunnel);
+    return readRemoteCapture(tunnel);
   };
-  const there = Array.from(byHost, ([node, groups]) => fetch(node, groups).catch(without(groups)));
-  return [main, ...(await Promise.all([...here, ...there])), ...lost.flat()];
+  const remote = Array.from(byHost, ([node, groups]) => fetch(node, groups).catch(asMissing(groups)));
+  return [main, ...(await Promise.all([...local, ...remote])), ...withoutHost.flat()];
 }
 
 /** Returns a function that turns a refusal into a report that these groups are missing. */
-function without(names: readonly string[]): (error: unknown) => Captured {
+function asMissing(names: readonly string[]): (error: unknown) => Captured {
   return (error) => {
     if (!(error instanceof PaxmeshError)) throw error;
     return { groups: [], missing: names.map((group) => ({ group, code: error.code, reason: error.message })) };
   };
 }
 
-/** Sends groups to the nodes that make a backup. Each gets an archive of its own, which lists the groups that it lacks. */
+/**
+ * Serves this node's groups to other nodes that are making a backup. Each call gets a complete archive, whose header lists the
+ * requested groups that couldn't be captured.
+ */
 export function serveBackups(uses: BackupUses): void {
   uses.calls.listen<readonly string[]>(SERVICE, async (names, tunnel) => {
-    // A tunnel only reports that the other node has left if it's being read.
+    // A tunnel only emits `end` while it's being read. Without this, a canceled backup would keep reading and holding the log.
     tunnel.once('end', () => tunnel.destroy()).resume();
     const ended = finished(tunnel).catch(() => undefined);
     let captured: readonly Captured[] = [];
     const captureAll = async () => {
-      captured = await Promise.all(names.map((name) => capture(name, uses, ended).catch(without([name]))));
+      captured = await Promise.all(names.map((name) => capture(name, uses, ended).catch(asMissing([name]))));
     };
     // The other node only sees that the end mark is missing, so the cause is logged here.
     const failed = (error: NodeJS.ErrnoException): void => {
@@ -156,7 +192,8 @@ export function serveBackups(uses: BackupUses): void {
   });
 }
 
-async function received(tunnel: Tunnel): Promise<Captured> {
+/** Reads the header of another host's archive. Its states and its log are read from the tunnel as the caller consumes them. */
+async function readRemoteCapture(tunnel: Tunnel): Promise<Captured> {
   const { header, groups, log } = await readArchive(tunnel);
   const sections = groups[Symbol.asyncIterator]();
   async function* nextState(): AsyncGenerator<Uint8Array> {
@@ -164,7 +201,7 @@ async function received(tunnel: Tunnel): Promise<Captured> {
     if (done !== true) yield* value.chunks;
   }
   async function* values(): AsyncGenerator<ArchivedValues> {
-    // The log begins when the groups have ended.
+    // The archive's log can only be read after the iterator of its states has reached its end.
     await sections.next();
     yield* log;
   }
@@ -198,7 +235,10 @@ async function* archiveOf(
   }
 }
 
-/** `added`: the groups that this state lists. */
+/**
+ * Captures one local group, and holds its log until `ended` resolves. `added` has the groups that the captured state lists, which
+ * only matters for `main`.
+ */
 async function capture(
   name: string,
   uses: BackupUses,
@@ -243,9 +283,9 @@ function backupStart({ bounds }: Group['keptLog']): InstanceId {
 }
 
 /**
- * Returns the instances `from` to `through`, with their holes. Throws instance-trimmed if any of them is trimmed before it's read.
- * Even the oldest ones can't be left out, because the streams and consumers in the captured state may still need them.
- * `holes` were already lost when the state was captured.
+ * Yields the instances `from` to `through` in pages, and a hole for each lost range. Throws instance-trimmed if any of them is
+ * trimmed before it's read. Even the oldest ones can't be left out, because the streams and consumers in the captured state may
+ * still need them. `holes` are the ranges that were already lost at the capture.
  */
 async function* keptValues(
   group: string,
@@ -256,7 +296,8 @@ async function* keptValues(
   let next = from;
   while (next <= through) {
     const entries = await log.read(next, Math.min(through - next + 1, PAGE_INSTANCES), PAGE_BYTES).catch(lossOf);
-    // The other members keep trimming, so an expired instance can look lost. This node catches up before it records a hole.
+    // The other members keep trimming, so an instance that has expired can look lost. Catch up first to learn what has expired.
+    // It's only a real hole if the retention still keeps it, or if it was already lost at the capture.
     if (entries instanceof InstanceLost) await machines.barrier();
     if (entries instanceof InstanceLost && (next >= backupStart(log) || rangeAt(holes, next) !== undefined)) {
       const { numbers, ids } = entries;

@@ -7,7 +7,7 @@ import type { Group } from '../group/group.js';
 import type { RequestContext } from '../request-context.js';
 import type { Committed } from '../views.js';
 
-/** The tokens that were made while the cluster runs. They are part of the state of group `main`. */
+/** The API tokens that were created at runtime, as opposed to those in the settings. The state of `main` has their digests. */
 export class Tokens {
   readonly #main: Group;
   readonly #removals: Removals;
@@ -21,28 +21,34 @@ export class Tokens {
     return this.#main.replicated.tokens.list;
   }
 
-  /** `digest`: SHA-256 of the token in hexadecimal digits. */
+  /** Looks up a token by its SHA-256 digest, in hexadecimal. */
   find(digest: string): StoredToken | undefined {
     return this.#main.replicated.tokens.find(digest);
   }
 
-  /** Throws store-unavailable if a token may have been removed without this node knowing. */
+  /**
+   * Throws store-unavailable while this node's store is down, because a token may then have been removed without this node
+   * knowing.
+   */
   mustBeCurrent(): void {
     const { health } = this.#main;
     if (health.isStoreAway) throw health.staleness();
   }
 
   /**
-   * Throws group-not-found. Returns false if an earlier request with the same idempotency key has already created a
-   * token.
+   * Adds a token. Returns false if an earlier request with the same idempotency key has created a different token instead. Throws
+   * group-not-found.
    */
   async add(token: StoredToken, context: RequestContext): Promise<boolean> {
     const { replayed } = await this.#propose({ op: 'add', ...token }, context);
-    // This node may have proposed the command twice, and have missed the first answer.
+    // `replayed` is also set if this node proposed the command twice and missed the first answer. The digest is then in the list.
     return !replayed || this.find(token.digest) !== undefined;
   }
 
-  /** Resolves when a majority of each group that the token reaches has heard of it. Throws key-not-found; see also Removals.confirm. */
+  /**
+   * Resolves when a majority of each group that the token can access has applied its removal. Throws key-not-found, and see
+   * Removals.confirm.
+   */
   async remove(name: string, context: RequestContext): Promise<void> {
     const { instanceId, result } = await this.#propose({ op: 'remove', name }, context);
     const { group } = result as Pick<StoredToken, 'group'>;
