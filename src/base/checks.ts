@@ -1,17 +1,23 @@
-// Checks values from outside: requests, options of apps, and commands from clients, peers and the log. A check must give the
-// same answer on every node and version of Node.js.
+// Small functions that validate values from outside: the options of apps, and commands from clients, peers and the log.
+//
+// We don't use a validation library here, because these checks are part of the replicated state machine. Every node reads the
+// system's commands from the log (state/system/system-machine.ts), and if two nodes had library versions that disagreed about one
+// command, only one of them would apply it. For the same reason, a check must give the same answer in every version of Node.js.
+//
+// HTTP requests are only judged by the node that receives them, so Ajv checks those against the schemas behind openapi.yaml. The
+// cost is that some input is checked twice.
 
-/** Longest key or name, in bytes of UTF-8. */
+/** Maximum length of a key or name, in bytes of UTF-8. */
 export const KEY_BYTES_MAX = 1024;
 /** Ten years. */
 export const TTL_MS_MAX = 10 * 365 * 24 * 3600 * 1000;
 
-/** The message is the answer to the caller. */
+/** Thrown when a value fails a check. The message is sent to the caller. */
 export class BadCommand extends Error {
   override readonly name: string = 'BadCommand';
 }
 
-/** A misspelled field must not pass for an absent one. */
+/** Thrown for a field that an object must not have, so that a misspelled field is not mistaken for an absent one. */
 export class UnknownField extends BadCommand {
   readonly field: string;
   readonly known: readonly string[];
@@ -37,7 +43,7 @@ export function orBadCommand<T>(read: () => T): T | BadCommand {
 export type Check<T = unknown> = (value: unknown, name: string) => T;
 export type Checks<T> = { readonly [Name in keyof T]-?: Check<T[Name]> };
 
-/** `words` complete "NAME must …". */
+/** Returns a check that fails with the message "NAME must WORDS" unless `holds` returns true. */
 export function rule<T>(words: string, holds: (value: unknown) => boolean): Check<T> {
   return (value, name) => {
     if (holds(value)) return value as T;
@@ -77,7 +83,7 @@ export function oneOf<const T>(values: readonly T[]): Check<T> {
 
 export const ttlMs = integer(1, TTL_MS_MAX);
 
-/** A key, or the name or owner of a lock. */
+/** Checks a key, or a name such as that of a stream, a lock or its owner. */
 export const keyText: Check<string> = (value, name) => {
   const key = text(value, name);
   if (hasLoneSurrogate(key) || key.includes('\0'))
@@ -99,7 +105,7 @@ function hasLoneSurrogate(text: string): boolean {
   return /\p{Surrogate}/u.test(text);
 }
 
-/** Returns `otherwise` for an absent value. Null is checked, because JSON also writes it for NaN. */
+/** Returns `otherwise` for an absent value. Null doesn't count as absent, because JSON.stringify turns NaN into null. */
 export function optional<T, U = undefined>(check: Check<T>, otherwise?: U): Check<T | NoInfer<U>> {
   return (value, name) => (value === undefined ? (otherwise as U) : check(value, name));
 }
@@ -123,7 +129,7 @@ export const anyObject = rule<Readonly<Record<string, unknown>>>('be an object',
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 });
 
-/** Returns a copy with all these fields. Throws UnknownField for any other. */
+/** Checks an object with exactly these fields, and returns a copy. Throws UnknownField for any other field. */
 export function object<T>(checks: Checks<T>): Check<T> {
   const names = Object.keys(checks) as (keyof T & string)[];
   return (value, name) => {
@@ -135,7 +141,7 @@ export function object<T>(checks: Checks<T>): Check<T> {
   };
 }
 
-/** One of several commands, distinguished by `op`. */
+/** Checks a command whose field `op` selects one of these shapes. */
 export function commands(shapes: Readonly<Record<string, Readonly<Record<string, Check>>>>): Check {
   const op = oneOf(Object.keys(shapes));
   const checks = new Map(Object.entries(shapes).map(([each, fields]) => [each, object({ op, ...fields })]));
