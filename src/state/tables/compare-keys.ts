@@ -1,6 +1,6 @@
 /**
- * Compares keys by their UTF-8 bytes, the order in which they are listed. JavaScript compares UTF-16 units, in which surrogates (characters above U+FFFF) come
- * before U+E000 to U+FFFF.
+ * Compares keys by their UTF-8 bytes, the order in which they are listed. JavaScript compares UTF-16 units, in which surrogates
+ * (characters above U+FFFF) come before U+E000 to U+FFFF.
  */
 export function compareKeys(a: string, b: string): number {
   const length = Math.min(a.length, b.length);

@@ -19,7 +19,7 @@ const NAME = 'group';
 
 export class Counters {
   readonly #table: Table<GroupNumbers>;
-  /** The present row. */
+  /** The current row, including tentative changes. */
   row = BLANK;
 
   constructor(tables: Tables) {
@@ -39,7 +39,7 @@ export class Counters {
     return number;
   }
 
-  /** Changes numbers for good, outside of commands. */
+  /** Changes counters directly, without a command. All nodes must do so at the same instance. */
   replace(changes: Partial<GroupNumbers>): void {
     this.#table.replace(NAME, { ...this.row, ...changes });
   }

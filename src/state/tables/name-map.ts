@@ -1,17 +1,18 @@
 import { sumOfCharacters } from './text-bytes.js';
 
 const SHARDS = 256;
-/** A Map that is shorter has one shard. */
-const WHOLE_MAX = 10_000;
+/** Up to this size, there is only one shard. */
+const UNSHARDED_MAX = 10_000;
 
 /**
- * A Map in many shards. One with a million names would stop the process for a tenth of a second whenever it grows. Names are
- * added to a shard when it's read, because adding a million is twice as fast if they don't jump between the shards.
+ * A Map that is split into shards, because a single Map with a million names blocks the process for about 100 ms whenever it
+ * grows. New names are buffered until their shard is next read, because bulk loading is twice as fast if it fills one shard at a
+ * time.
  */
 export class NameMap<Value> {
   #shards: readonly Map<string, Value>[] = [new Map()];
-  /** For each shard, the names that it lacks, each followed by its value. */
-  #added: readonly unknown[][] = [[]];
+  /** The buffered additions of each shard, as alternating names and values. */
+  #pending: readonly unknown[][] = [[]];
   #size = 0;
 
   get size(): number {
@@ -25,10 +26,10 @@ export class NameMap<Value> {
   /** The map must not have the name. */
   add(name: string, value: Value): void {
     this.#size += 1;
-    if (this.#shards.length > 1) this.#added[this.#shardIndexOf(name)]?.push(name, value);
+    if (this.#shards.length > 1) this.#pending[this.#shardIndexOf(name)]?.push(name, value);
     else {
       this.#shards[0]?.set(name, value);
-      if (this.#size > WHOLE_MAX) this.#divide();
+      if (this.#size > UNSHARDED_MAX) this.#split();
     }
   }
 
@@ -41,11 +42,11 @@ export class NameMap<Value> {
     for (const index of this.#shards.keys()) yield* this.#shard(index).keys();
   }
 
-  #divide(): void {
+  #split(): void {
     const [whole = []] = this.#shards;
     this.#shards = Array.from({ length: SHARDS }, () => new Map());
-    this.#added = Array.from({ length: SHARDS }, () => []);
-    for (const [name, value] of whole) this.#added[this.#shardIndexOf(name)]?.push(name, value);
+    this.#pending = Array.from({ length: SHARDS }, () => []);
+    for (const [name, value] of whole) this.#pending[this.#shardIndexOf(name)]?.push(name, value);
   }
 
   #shardIndexOf(name: string): number {
@@ -55,7 +56,7 @@ export class NameMap<Value> {
 
   #shard(index: number): Map<string, Value> {
     const shard = this.#shards[index] as Map<string, Value>;
-    const added = this.#added[index] as unknown[];
+    const added = this.#pending[index] as unknown[];
     if (added.length === 0) return shard;
     for (let at = 0; at < added.length; at += 2) shard.set(added[at] as string, added[at + 1] as Value);
     added.length = 0;
@@ -65,6 +66,6 @@ export class NameMap<Value> {
 
 function hashOf(name: string): number {
   const hash = sumOfCharacters(name, 0);
-  // The lowest bits depend on the lowest bits of the characters alone.
+  // Mix in the high bits, because the low bits of the sum only depend on the low bits of the characters.
   return (hash ^ (hash >>> 15)) >>> 0;
 }

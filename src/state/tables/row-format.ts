@@ -1,8 +1,9 @@
-// Encodes table rows for the log and for snapshots. The members of a row are numbered, and only those that changed are written.
-// A later version can append members, which keep their default in older rows: null, 0, false or an empty string.
+// Encodes rows for the log and for snapshots. The members of a row are numbered, and only those that changed are written. With
+// the members `text` and `etag`, the changes `[1, "8.0"]` set the ETag and leave the text alone. A later release can append
+// members, whose default must be null, 0, false or an empty string, so that older rows keep their checksums.
 import { bytesOfText, sumOfText } from './text-bytes.js';
 
-/** Writes a member that is not plain JSON, or of which only a part changes. */
+/** A custom encoding for a member that isn't plain JSON, or that is large and usually changes only in part. */
 export interface MemberFormat<Value> {
   write(former: Value, next: Value): unknown;
   /** Must accept anything that `write` returns, with the same `former`. */
@@ -15,13 +16,18 @@ export interface MemberFormat<Value> {
 /** The format of each stored member, or null for plain JSON. */
 export type Members<Row> = { readonly [Name in keyof Row]?: MemberFormat<Row[Name]> | null };
 
-/** The members that changed: a number, its value, the next number, its value, … */
+/**
+ * The members that changed, as alternating numbers and values. A negative number `~n` means that the value of member n is an
+ * index into the batch's long strings.
+ */
 export type Changes = readonly unknown[];
 
-/** A change that some members of the group would not understand. */
+/**
+ * Thrown for a change that needs a newer protocol than the cluster has switched to, so that some nodes might not understand it.
+ */
 export class NeedsUpgrade extends Error {}
 
-/** Memory and checksum of a row. */
+/** Accumulates the memory size and the checksum of a row. */
 export class Size {
   bytes = 0;
   checksum = 0;
@@ -58,7 +64,7 @@ export class Size {
   }
 }
 
-/** A longer text is stored outside of the JSON. */
+/** Longer strings are stored outside of the JSON. */
 const LONG_TEXT = 4096;
 const LIST_BYTES = 32;
 const ITEM_BYTES = 8;
@@ -71,7 +77,10 @@ export class RowFormat<Row extends object> {
   /** The protocol that has added each member. */
   readonly #protocols: readonly number[];
 
-  /** The members of protocol 1, those that protocol 2 has added, and so on. Only append to them. */
+  /**
+   * Takes the members of protocol 1, then those that protocol 2 has added, and so on. Never remove or reorder members, because
+   * old logs and checkpoints refer to them by number.
+   */
   constructor(...added: readonly Members<Row>[]) {
     const all = added.flatMap((members, index) => {
       return Object.entries(members).map(([name, format]) => ({ name, format, protocol: index + 1 }));
@@ -82,8 +91,8 @@ export class RowFormat<Row extends object> {
   }
 
   /**
-   * Returns what differs. Long texts go to `texts` if it exists, because JSON would look at each of their characters.
-   * Throws NeedsUpgrade if a member differs that this protocol doesn't have.
+   * Returns the members in which `next` differs from `former`. Long strings are appended to `texts`, if given, which saves
+   * escaping and parsing them as JSON. Throws NeedsUpgrade if `protocol` lacks the table or a changed member.
    */
   changes(former: Row, next: Row, texts: string[] | null = null, protocol: number = Number.POSITIVE_INFINITY): Changes {
     const changes: unknown[] = [];
@@ -102,7 +111,7 @@ export class RowFormat<Row extends object> {
     return changes;
   }
 
-  /** Makes the changes in `copy`, a copy of the former row. Ignores members that only a later version knows. */
+  /** Applies the changes to `copy`, which is a copy of the former row. Ignores members that only a later release knows. */
   change(copy: Row, changes: Changes, texts: readonly string[] = []): Row {
     for (let at = 0; at + 1 < changes.length; at += 2) {
       const given = changes[at] as number;
@@ -116,7 +125,10 @@ export class RowFormat<Row extends object> {
     return copy;
   }
 
-  /** Skips empty members, so that adding a member in a later version doesn't change the sizes and checksums of old rows. */
+  /**
+   * Adds the row to `size`. Skips empty members, so that a member added by a later release doesn't change the checksums of old
+   * rows.
+   */
   measure(row: Row, size: Size): void {
     const { members } = this;
     for (let index = 0; index < members.length; index++) {
@@ -139,7 +151,7 @@ export class RowFormat<Row extends object> {
     return true;
   }
 
-  /** Shows the changes to readers of the log, by name. */
+  /** Returns the changes by member name, for readers of the log. */
   named(changes: Changes, texts: readonly string[] = []): Readonly<Record<string, unknown>> {
     const named: Record<string, unknown> = {};
     for (let at = 0; at + 1 < changes.length; at += 2) {

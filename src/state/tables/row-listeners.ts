@@ -1,4 +1,5 @@
-// Callers on this node that wait for a row to change. They are found by its name, so changes of other rows don't pay for them.
+// Callers on this node that wait for a row to change. They are indexed by the row's name, so changes of other rows don't wake
+// them.
 
 /** The query that a machine answers with its RowListeners. */
 export const LISTENERS = Symbol('listeners');

@@ -1,5 +1,6 @@
-// A sorted list in short runs, so that adding and removing are as fast as in a short list. The items of a run are sorted when
-// they are read, because inserting each new item in order takes several times as long.
+// A sorted list that is split into runs of up to 512 items, like the leaves of a B-tree, so an insertion or removal only shifts
+// one run. New items are appended to their run, which is sorted when it's next read, because inserting each in order takes
+// several times as long.
 
 /** Compares an item with a position in the list: negative if the item comes before it. */
 export type Position<Item> = (item: Item) => number;
@@ -7,15 +8,15 @@ export type Position<Item> = (item: Item) => number;
 interface Run<Item> {
   /** Never empty. */
   readonly items: Item[];
-  /** How many of them are in order. The others were added later. */
+  /** Length of the sorted prefix of `items`. The rest was appended since the run was last read. */
   sorted: number;
-  /** The last of them, which is the last of all. */
+  /** The greatest item of the run, which is always the last of the sorted prefix. */
   last: Item;
 }
 
 const RUN_MAX = 512;
 const RUN_SMALL = 128;
-/** Sorting the whole run takes longer than inserting this many items. */
+/** Up to this many unsorted items are inserted one by one, which is faster than sorting the whole run. */
 const FEW_ITEMS = 16;
 
 export class SortedList<Item> {
@@ -109,7 +110,7 @@ export class SortedList<Item> {
     return this.from(() => 1);
   }
 
-  /** Returns the items from a position on. If the list changes, continues with the first item after the last one. */
+  /** Yields the items from a position on. If the list changes in between, it resumes after the item that it yielded last. */
   *from(position: Position<Item>): Generator<Item, void> {
     let [at, index] = this.#find(position);
     for (; at < this.#runs.length; at++) {
@@ -131,7 +132,7 @@ export class SortedList<Item> {
     return [at, lowerBound(this.#itemsOf(at), position)];
   }
 
-  /** Returns the first run that reaches a position, or the last one. */
+  /** Returns the index of the first run whose greatest item isn't before the position, or else that of the last run. */
   #runAt(position: Position<Item>): number {
     const runs = this.#runs;
     return countWhile(runs.length - 1, (run) => position((runs[run] as Run<Item>).last) < 0);
@@ -142,6 +143,7 @@ export class SortedList<Item> {
     return run === undefined ? [] : sortedIn(run, this.#compare);
   }
 
+  /** Removes a run that is empty, or merges it with the next one if both are small. */
   #shrink(at: number): void {
     const [run, next] = this.#runs.slice(at, at + 2) as [Run<Item>, Run<Item>?];
     const { length } = run.items;
@@ -156,7 +158,7 @@ function runOf<Item>(items: Item[]): Run<Item> {
   return { items, sorted: items.length, last: items.at(-1) as Item };
 }
 
-/** Returns the items of the run, in order. */
+/** Sorts the run if necessary, and returns its items. */
 function sortedIn<Item>(run: Run<Item>, compare: (one: Item, other: Item) => number): Item[] {
   const { items, sorted } = run;
   if (sorted === items.length) return items;

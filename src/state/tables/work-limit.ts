@@ -5,15 +5,17 @@ export class TooMuchWork extends Error {
   override readonly name = 'TooMuchWork';
 }
 
-/** A command looks at the clock after this many rows. */
-const ROWS = 32;
+/** The clock is only read once per this many row accesses. */
+const ROWS_PER_CHECK = 32;
 
-/** Limits how long a command can take. Tables report each row that it reads or changes. */
+/**
+ * Limits how long a command can take. JavaScript can't be preempted, so tables call `spend` for each row that is read or changed.
+ */
 export class WorkLimit {
   readonly now: () => Millis;
-  /** Measures the running command. */
+  /** The clock for the running command, which measures either elapsed time or CPU time. */
   #clock: () => Millis;
-  #until: Millis = Number.POSITIVE_INFINITY;
+  #deadline: Millis = Number.POSITIVE_INFINITY;
   #rows = 0;
 
   constructor(now: () => Millis) {
@@ -23,16 +25,17 @@ export class WorkLimit {
 
   begin(ms: Millis, clock = this.now): void {
     this.#clock = clock;
-    this.#until = clock() + ms;
+    this.#deadline = clock() + ms;
   }
 
   end(): void {
-    this.#until = Number.POSITIVE_INFINITY;
+    this.#deadline = Number.POSITIVE_INFINITY;
   }
 
-  /** Throws TooMuchWork when the time is over. Must be called for each row. */
+  /** Counts one row access. Throws TooMuchWork if the deadline has passed. */
   spend(): void {
     this.#rows += 1;
-    if (this.#rows % ROWS === 0 && this.#clock() > this.#until) throw new TooMuchWork('the command took too long');
+    if (this.#rows % ROWS_PER_CHECK === 0 && this.#clock() > this.#deadline)
+      throw new TooMuchWork('the command took too long');
   }
 }
