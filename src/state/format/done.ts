@@ -1,22 +1,22 @@
-// What a command did on the node that proposed it, as the log has it. Every node makes the changes, and none of them
-// decides anything again.
+// The record of a command that its proposer has run or refused: the changed rows and the outcome. Nodes apply it without deciding
+// anything again. For example, `[[["kv","stock",0]], 0, {"etag":"10.0"}]` removes the key `stock`, and answers with an ETag.
 
 import { type CommandOutcome, type FinalOutcome, REFUSAL_CODES, type RefusalCode } from '../outcome.js';
 import type { TableChanges } from '../tables/tables.js';
 
-/** How the rest of `Done` is read. Only append to it. */
+/** Says what follows it in a `Done`. The numbers are in the log, so only append. */
 export const KIND = {
   /** The result follows. */
   applied: 0,
-  /** The same for a command that changed nothing and never could. */
+  /** The result of a read-only command follows. Its idempotency key isn't remembered. */
   read: 1,
-  /** A short form of the result follows. The state completes it (TableState.resultOf). */
+  /** A brief form of the result follows, from which TableState.resultOf rebuilds it. */
   brief: 2,
   /** The position in REFUSAL_CODES, the reason and perhaps the details follow. */
   refused: 3,
   /** An earlier command has the same idempotency key, and its outcome is the answer. */
   repeated: 4,
-  /** A short form, as above, of what a command has read that changed nothing and never could. */
+  /** A brief form of the result of a read-only command follows. */
   briefRead: 5,
 } as const;
 
@@ -33,7 +33,7 @@ export function doneOf(changes: readonly TableChanges[], outcome: FinalOutcome):
   return [changes, kind, result];
 }
 
-/** Returns null for a repeated command. */
+/** Returns the recorded outcome, or null for a repeated idempotency key, whose outcome the caller must look up. */
 export function outcomeOfDone([, kind, result, reason, details]: Done): CommandOutcome | null {
   switch (kind) {
     case KIND.applied:

@@ -14,7 +14,9 @@ export function* writeLines(rows: Iterable<unknown>): Generator<Uint8Array> {
   if (text !== '') yield Buffer.from(text);
 }
 
-/** Throws SnapshotDamaged where a line is not JSON, or the last has no end. The shape of the rows is not checked. */
+/**
+ * Yields the parsed lines without checking their shape. Throws SnapshotDamaged if one isn't JSON, or the last lacks its newline.
+ */
 export async function* readLines<Row>(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Row> {
   for await (const rows of readChunks<Row>(chunks)) yield* rows;
 }
@@ -22,7 +24,7 @@ export async function* readLines<Row>(chunks: AsyncIterable<Uint8Array>): AsyncG
 /** As `readLines`, but returns the rows of each chunk together, which is faster for a million of them. */
 export async function* readChunks<Row>(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Iterable<Row>> {
   const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-  // A row may be far longer than a chunk: its pieces are put together once.
+  // A line can span many chunks, so its pieces are collected and joined only once.
   let pieces: string[] = [];
   for await (const chunk of chunks) {
     const lines = decode(decoder, chunk).split('\n');

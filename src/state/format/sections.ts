@@ -1,6 +1,6 @@
-// Named sections of bytes in one stream, which may be cut into blocks anywhere. Every section ends with its length and CRC32,
-// and the stream with a mark, so a reader knows that it has seen all of it unchanged. Damage throws SnapshotDamaged, nothing
-// else does.
+// Frames named sections in one stream of bytes, which may be split into blocks anywhere. Each section ends with its length and
+// CRC32, and the stream has an end marker, so a reader detects both damage and truncation. It then throws SnapshotDamaged. Errors
+// of the underlying stream pass through unchanged.
 import { crc32 } from 'node:zlib';
 import { asBuffer } from '../../base/bytes.js';
 
@@ -66,7 +66,10 @@ export async function* readSections(stream: SectionSource['chunks']): AsyncGener
   if (!(await reader.isAtEnd())) throw new SnapshotDamaged('there is more after the end');
 }
 
-/** Continues where its last reader stopped. */
+/**
+ * The chunks of one section. A second iteration resumes where the first stopped, which lets `readSections` drain and verify the
+ * rest.
+ */
 class SectionChunks implements AsyncIterable<Uint8Array> {
   readonly #reader: FrameReader;
   #ended = false;
@@ -106,7 +109,7 @@ function frame(kind: number, bytes: Uint8Array): Buffer {
 class FrameReader {
   readonly #blocks: Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
   /** The unread part of the last block. */
-  #held: Buffer = Buffer.alloc(0);
+  #unread: Buffer = Buffer.alloc(0);
 
   constructor(stream: SectionSource['chunks']) {
     this.#blocks = Symbol.asyncIterator in stream ? stream[Symbol.asyncIterator]() : stream[Symbol.iterator]();
@@ -120,22 +123,22 @@ class FrameReader {
   }
 
   async isAtEnd(): Promise<boolean> {
-    return this.#held.length === 0 && (await this.#blocks.next()).done === true;
+    return this.#unread.length === 0 && (await this.#blocks.next()).done === true;
   }
 
   /** Returns a view, unless the bytes span several blocks. */
   async #take(length: number): Promise<Buffer> {
     const pieces: Buffer[] = [];
     let left = length;
-    while (this.#held.length < left) {
-      if (this.#held.length > 0) pieces.push(this.#held);
-      left -= this.#held.length;
+    while (this.#unread.length < left) {
+      if (this.#unread.length > 0) pieces.push(this.#unread);
+      left -= this.#unread.length;
       const { done, value } = await this.#blocks.next();
       if (done === true) throw new SnapshotDamaged('the snapshot is cut short');
-      this.#held = asBuffer(value);
+      this.#unread = asBuffer(value);
     }
-    const last = this.#held.subarray(0, left);
-    this.#held = this.#held.subarray(left);
+    const last = this.#unread.subarray(0, left);
+    this.#unread = this.#unread.subarray(left);
     return pieces.length === 0 ? last : Buffer.concat([...pieces, last]);
   }
 }
