@@ -1,15 +1,15 @@
-// A replicated table of executed commands, by (origin, sequence), so that each is executed at most once even if it is
-// chosen several times. An origin is one process of a node. The newest sequences of each origin are stored as bits.
-// Older ones count as executed, because no node proposes them again. An origin is forgotten once no copy of its
-// commands can still arrive.
+// Remembers the ids of executed commands, so that each is executed at most once even if it's chosen several times. An id is an
+// origin, which is one process of a node, and a sequence number. Commands can be chosen out of order, so the highest sequence
+// isn't enough: each origin has a sliding bitmap of its last WINDOW sequences, as in IPsec's replay protection. Older ones count
+// as executed, because no node proposes them again. An origin is forgotten once no duplicate of its commands can still arrive.
 import { crc32 } from 'node:zlib';
 import type { Millis } from '../../core/ids.js';
 import type { ProposalId } from '../format/command.js';
 
-/** Sequences kept per origin; far more than a node may have in flight. */
+/** How many sequences are tracked per origin, which is far more than a node may have in flight. */
 export const WINDOW = 1 << 17;
 
-/** An origin in a snapshot. `bits`: the window in base64, without the end that was never used. */
+/** An origin in a snapshot. `bits` is the bitmap in base64, without the tail that was never used. */
 export interface OriginRow {
   readonly origin: string;
   readonly newest: number;
@@ -19,18 +19,20 @@ export interface OriginRow {
 }
 
 interface Origin {
-  /** Grows up to the window, because most starts of a node in a crash loop execute little. */
+  /**
+   * A ring of one bit per sequence. It grows on demand, because a node in a crash loop creates many origins with few commands.
+   */
   bits: Uint8Array;
   /** All sequences in (newest - WINDOW, newest] are in `bits`. */
   newest: number;
   /** The group's time of its last command. */
   seenMs: Millis;
-  /** Over all sequences in the order in which they were executed. */
+  /** Checksum of all sequences, in the order in which they were executed. */
   checksum: number;
 }
 
 export class ExecutedCommands {
-  /** In the order of their last commands. */
+  /** Ordered by their last commands, so that `forgetBefore` can stop at the first recent origin. */
   readonly #origins = new Map<string, Origin>();
   #last: Origin | null = null;
 
@@ -55,7 +57,7 @@ export class ExecutedCommands {
       this.#last = origin;
     }
     origin.seenMs = timeMs;
-    // Its slot belongs to a newer sequence now.
+    // The sequence is below the window, and its bit has been reused for a newer one.
     if (id.sequence <= origin.newest - WINDOW) return;
     origin.checksum = (Math.imul(origin.checksum, 31) + id.sequence) >>> 0;
     if (id.sequence > origin.newest) advance(origin, id.sequence);

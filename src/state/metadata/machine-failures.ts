@@ -1,14 +1,14 @@
-// Counts the commands on which users' machines have thrown. The counts follow from the log, so a restart neither forgets a failure nor
-// reports an old one as new. Errors can contain users' data, so only the log line has their text.
+// Counts the commands on which users' machines have thrown. The counts follow from the log, so a restart neither forgets a
+// failure nor reports an old one as new. Errors can contain users' data, so only the log line has their text.
 import { asBuffer } from '../../base/bytes.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import type { Command } from '../format/command.js';
 
 export interface MachineFailures {
   readonly machine: string;
-  /** Since the group was created, including timers. */
+  /** Number of failures since the group was created, including those of timers. */
   readonly count: number;
-  /** The other members describe the last failure. */
+  /** This and the following fields describe the last failure. */
   readonly instance: InstanceId;
   readonly wallMs: Millis;
   readonly type: string | null;
