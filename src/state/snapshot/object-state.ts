@@ -1,9 +1,9 @@
-// Checks and sums the state of a defined machine. Snapshots use the serializer of Node.js, which silently turns an instance of
-// a class into a plain object, so this walk refuses everything that wouldn't come back the same.
+// Validates and checksums the state of a machine from `defineMachine`. Its snapshots use the serializer of Node.js, which
+// silently turns an instance of a class into a plain object, so this walk refuses everything that wouldn't be restored unchanged.
 import { crc32 } from 'node:zlib';
 import { spread, sumOfText } from '../tables/text-bytes.js';
 
-/** Twice the depth of a command. The serializer can write more levels than it can read. */
+/** Twice the maximum depth of a command. A limit is needed because the serializer can write more levels than it can read back. */
 const DEPTH_MAX = 1000;
 /** An object with this many values is walked only once, however often the state refers to it. */
 const LARGE_VALUES = 64;
@@ -25,7 +25,7 @@ export interface StateSum {
 }
 
 class Unsupported extends Error {
-  /** From the value up to the state. */
+  /** The path to the unsupported value, innermost step first. */
   readonly steps: string[] = [];
 }
 
@@ -78,7 +78,7 @@ class Walk {
   }
 
   #contents(object: object, depth: number): number {
-    // By name, because test runners have their own `Object` and `Map`.
+    // Types are compared by name, because test runners create objects in another realm, which has its own `Object` and `Map`.
     const prototype = Object.getPrototypeOf(object);
     const type: unknown = prototype?.constructor?.name;
     switch (type) {
