@@ -1,6 +1,7 @@
-// `$membership`: the members of the group, as a replicated machine. The rules are in core/membership-change.ts. The replica
-// calls membershipAfter when it closes an instance, so a change is in force from the next one on all nodes. The machine
-// repeats it when the entry is applied, to answer the proposer.
+// `$membership`: the members of the group. The rules are in core/membership-change.ts, and each change is computed twice. The
+// replica calls `membershipAfter` as soon as it closes an instance, because it must know the voters of the next one even if
+// applying lags behind. The machine repeats the change when the instance is applied, to answer the caller and to have the members
+// in checkpoints.
 import { commands, list, object, oneOf, optional, orNull, whole } from '../../base/checks.js';
 import type { InstanceId } from '../../core/ids.js';
 import { invariant } from '../../core/invariant.js';

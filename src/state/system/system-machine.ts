@@ -1,5 +1,28 @@
-// The engine's own machines, and their JSON commands. These come from the group's own nodes, but a faulty or hostile
-// peer can write anything into the log. So each field is checked, and a command that cannot be read changes nothing.
+// The system's machines hold what a group needs in order to run itself. Their names begin with `$`, which only the engine can
+// address.
+//
+//   $membership   membership.ts         the members and their roles
+//   $master       master.ts             who holds the lease
+//   $settings     settings.ts           how much of the log is kept
+//   $proposals    idempotency-keys.ts   the outcomes of commands with an idempotency key
+//   $groups       groups.ts             the other groups and their placements (only used in `main`)
+//   $tokens       tokens.ts             access tokens (only used in `main`)
+//
+// Unlike the commands of features, theirs are in the log and run on every node. So they can be proposed without an up-to-date
+// state, and a master can renew its lease while it's still applying earlier instances. A command that depends on what its sender
+// saw names that version, and is refused if another change came first.
+//
+// All but `$proposals` extend SystemMachine, whose state is a single row of JSON.
+//
+// The invariants, and what goes wrong without them:
+//
+// 1. Every field is checked when the command is applied, and an unreadable command is refused. These commands come from the
+//    group's own nodes, but a faulty or hostile peer can write anything into the log, and malformed data could crash every node
+//    that applies it.
+// 2. Every node gives a command the same meaning, in every release. That's why the checks come from base/checks.ts instead of a
+//    library, and why new commands or fields need a new protocol. A node that refused what its peers accept would diverge from
+//    them.
+// 3. The row is replaced, never modified, because callers cache what they derive from it by its identity.
 import { BadCommand, type Check, textOf } from '../../base/checks.js';
 import { readOneRow, writeLines } from '../format/json-lines.js';
 import type { Applied, ApplyContext, Draft, Rejected, StateMachine } from '../state-machine.js';
@@ -9,7 +32,7 @@ const COMMAND_BYTES_MAX = 256 * 1024;
 
 export const shortText = textOf(0, 4096);
 
-/** Returns null if this is not such a command. */
+/** Parses a command, or returns null if it's too long, isn't JSON or fails the check. */
 export function readSystemCommand<T>({ encoding, bytes }: Draft, check: Check): T | null {
   if (encoding !== 'json' || bytes.length > COMMAND_BYTES_MAX) return null;
   try {

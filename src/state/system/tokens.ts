@@ -1,5 +1,5 @@
-// `$tokens`: tokens that were created while the cluster runs. Only the ones in group `main` are used. It stores their
-// hashes. The tokens can't be guessed from those, because they are long and random.
+// `$tokens`: the access tokens that were created while the cluster runs. Only those in group `main` are used. The state has just
+// their SHA-256 hashes, which is enough because tokens are long and random.
 import { commands, matching, oneOf, orNull } from '../../base/checks.js';
 import { TOKENS } from '../format/batch.js';
 import type { Applied } from '../state-machine.js';
@@ -8,7 +8,7 @@ import { SystemMachine, shortText } from './system-machine.js';
 export interface StoredToken {
   readonly name: string;
   readonly role: 'read' | 'write' | 'admin';
-  /** The only group that it sees and changes; null: all. */
+  /** The only group that it can access, or null for all groups. */
   readonly group: string | null;
   /** SHA-256 in hexadecimal digits. */
   readonly digest: string;
@@ -25,7 +25,8 @@ const COMMANDS = commands({
 
 export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensCommand> {
   readonly name = TOKENS;
-  #of: readonly StoredToken[] = [];
+  /** The list from which `#byDigest` was built. */
+  #indexedList: readonly StoredToken[] = [];
   #byDigest = new Map<string, StoredToken>();
 
   readonly #hasGroup: (name: string) => boolean;
@@ -40,14 +41,14 @@ export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensC
   }
 
   find(digest: string): StoredToken | undefined {
-    if (this.#of !== this.row) {
-      this.#of = this.row;
+    if (this.#indexedList !== this.row) {
+      this.#indexedList = this.row;
       this.#byDigest = new Map(this.row.map((token) => [token.digest, token]));
     }
     return this.#byDigest.get(digest);
   }
 
-  /** Called when a group was removed. A new group with the same name may have another owner. */
+  /** Removes the tokens of a removed group, because a new group with the same name may have another owner. */
   groupRemoved(name: string): void {
     this.row = this.row.filter(({ group }) => group !== name);
   }
@@ -65,7 +66,7 @@ export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensC
     const { role, group, digest } = command;
     if (group !== null && !this.#hasGroup(group))
       return { rejected: `there is no group ${group}`, code: 'group-not-found' };
-    // A name has two tokens while its old one is replaced.
+    // A name can have several tokens, so that one can be rotated, but they must all have the same rights.
     const other = this.row.find((token) => token.name === name && (token.role !== role || token.group !== group));
     if (other !== undefined) {
       const scope = other.group === null ? 'all groups' : `the group ${other.group}`;
