@@ -1,19 +1,24 @@
-// Limits for a group's replicated data about itself. They must be the same on all nodes, and only simulations change
-// them.
+// Limits for a group's replicated data about itself. They must be the same on all nodes, and only simulations change them.
 import type { Millis } from '../core/ids.js';
 
 /** How long after its first use an idempotency key may be sent again. */
 export const RESEND_MS = 10 * 60_000;
-/** No copy of a request arrives later than this: frozen nodes, queues and links each hold one for up to a minute. */
-const COPY_MS = 5 * 60_000;
+/**
+ * Upper bound for the delay of a request on its way to the log. Frozen nodes, queues and links can each hold it for up to a
+ * minute.
+ */
+const DELAY_MS_MAX = 5 * 60_000;
 
-/** Clocks may be 5 % too fast, and the time of a group must not be. */
+/**
+ * A node's clock may run up to 5% fast. Elapsed time is divided by this, so that the group's time never runs faster than real
+ * time.
+ */
 export const FASTEST_CLOCK = 1.05;
 
-/** Returns how long to wait for the end of something that has this time left by the group's time, which may be slower. */
+/** Returns how long a caller must wait until `leftMs` of the group's time have passed, which runs slower than its own clock. */
 export const waitMsFor = (leftMs: Millis): Millis => Math.ceil(leftMs * FASTEST_CLOCK);
 
-/** Groups of a cluster, with `main`. */
+/** Maximum number of groups in a cluster, including `main`. */
 export const GROUPS_MAX = 1000;
 
 export interface GroupLimits {
@@ -21,10 +26,12 @@ export interface GroupLimits {
   readonly keepInstancesMin: number;
   /** How long an idempotency key is remembered. */
   readonly keyMs: Millis;
-  /** Idempotency keys, and their bytes with the results. */
+  /** Maximum number of remembered idempotency keys, and their total size including the results. */
   readonly keysMax: number;
   readonly keyBytesMax: number;
-  /** Whether the log stays until a node has restored a checkpoint of the same versions of the users' machines. */
+  /**
+   * Whether nodes keep an older checkpoint and its log until some node has restored a snapshot of each current machine version.
+   */
   readonly awaitsRestore: boolean;
   /** Target size of a page of the archive. Each page takes a row in memory, and reading one of its values loads all of it. */
   readonly pageBytes: number;
@@ -34,7 +41,7 @@ export interface GroupLimits {
 
 export const GROUP_LIMITS: GroupLimits = {
   keepInstancesMin: 300,
-  keyMs: RESEND_MS + COPY_MS,
+  keyMs: RESEND_MS + DELAY_MS_MAX,
   keysMax: 1_000_000,
   keyBytesMax: 256 * 1024 * 1024,
   awaitsRestore: true,

@@ -36,7 +36,8 @@ export interface ApplyContext extends AgreedVersion {
    */
   readonly timeMs: Millis;
   /**
-   * Milliseconds since 1970 by the clock of the node that has proposed the command. Equal on all nodes, but it may be wrong, and go back.
+   * Milliseconds since 1970 by the clock of the node that has proposed the command. Equal on all nodes, but it may be wrong, and
+   * go back.
    */
   readonly wallMs?: Millis | undefined;
 }
@@ -57,7 +58,7 @@ export interface Rejected {
 /** `result` goes to the caller as JSON, so use null instead of undefined. */
 export type Applied = { readonly result: unknown } | Rejected;
 
-/** A machine needs only a name and `apply`. What it extends is optional. */
+/** A machine only needs a name and `apply`. All members of the interfaces that it extends are optional. */
 export interface StateMachine extends Snapshots, OwnDatabase, Timers, Admitting {
   /** `[a-z][a-z0-9-]{0,62}`; names that begin with `$` are reserved. */
   readonly name: string;
@@ -94,7 +95,10 @@ export interface Snapshots {
    */
   restore?(chunks: AsyncIterable<Uint8Array>, agreed: AgreedVersion): Promise<(instance: InstanceId) => void>;
 
-  /** Returns a number that is equal for equal states, or null. The nodes compare it; one that differs from most takes over their state. */
+  /**
+   * Returns a number that is equal for equal states, or null. Nodes compare it, and one that differs from the majority copies
+   * their state.
+   */
   digest?(agreed: AgreedVersion): number | null;
 
   /**
@@ -127,12 +131,12 @@ export interface OwnDatabase {
 /** For a machine that acts when time has passed. */
 export interface Timers {
   /**
-   * The group's time at which the machine wants `due()` proposed; null: never. The master proposes it, at that time or later,
-   * once or several times.
+   * The group's time at which the machine wants `due()` proposed, or null for never. The master proposes it at that time or
+   * later, possibly more than once.
    */
   readonly dueAtMs?: Millis | null;
 
-  /** `timeMs`: the group's time at this moment. */
+  /** Returns the command to propose once `dueAtMs` has passed. `timeMs` is the group's time at this moment. */
   due?(timeMs: Millis, agreed: AgreedVersion): Draft;
 }
 
@@ -146,8 +150,8 @@ export interface Admitting {
   beforePropose?(draft: Draft, agreed: AgreedVersion): Draft | Rejected;
 
   /**
-   * False for a command that only deletes or renews. It is taken even when the disk is full, so that space can be freed. Without
-   * this method every command may add to the state.
+   * Return false for a command that only deletes or renews. It's then accepted even when the disk is full, so that space can be
+   * freed. Without this method, every command is assumed to add to the state.
    */
   addsState?(draft: Draft): boolean;
 

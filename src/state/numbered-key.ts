@@ -4,12 +4,13 @@ export interface NumberedKey {
   readonly number: number;
 }
 
-/** Keys of one client come in a row, and a string that was used before is found faster in a Map. */
+/** The last client name. Keys of one client tend to arrive together, and a Map finds a reused string faster than a new slice. */
 let lastClient = '';
 
 /**
- * Returns null for every other form, such as `order/007`. The keys of a request's lines are its own key with more text after a space,
- * which clients can't send, so they're released together with it.
+ * Parses a key, or returns null if it has another form, such as `order/007`. The lines of a request get the request's key
+ * followed by a space and a suffix, which clients can't send. The suffix is ignored here, so that they are released together with
+ * the request.
  */
 export function numberedKey(key: string): NumberedKey | null {
   const slash = key.lastIndexOf('/');

@@ -1,19 +1,20 @@
 // The events that users' machines have added, until they are in their streams. This is a transactional outbox.
 //
-// A machine can't append to a stream directly. The values of a stream exist only in the log, so they must be known before a value is
-// proposed, but a machine runs after its value was chosen, on every node and again in every replay. An event therefore takes two commits:
+// A machine can't append to a stream directly. The values of a stream exist only in the log, so they must be known before a value
+// is proposed, but a machine runs after its value was chosen, on every node and again in every replay. An event therefore takes
+// two commits:
 //
 //   instance 7   {"type":"pay"}     every node runs `apply`, and puts a row with its events into this table
-//   instance 8   {"op":"events"}    the proposer has run this on the state after instance 7, like any command of a feature. The log
-//                                   gets the events as values of their streams, together with the removal of the row
+//   instance 8   {"op":"events"}    the proposer has run this on the state after instance 7, like any command of a feature. The
+//                                   log gets the events as values of their streams, together with the removal of the row
 //
 // Invariants:
 //
-// 1. Each event is appended exactly once. Appending the events and removing their row are changes of one command, which was computed
-//    from the state after the previous instance, and can't be chosen for any other instance. A replay of instance 7 adds the row again,
-//    but the replay of instance 8 removes it, and a node only proposes when it has applied the whole log.
-// 2. Events are appended in the order of their commands, over all machines of the group. The command names no row, and always takes the
-//    oldest. If it named one, a command that failed or was left out of a value would let the next one overtake it.
+// 1. Each event is appended exactly once. Appending the events and removing their row are changes of one command, which was
+//    computed from the state after the previous instance, and can't be chosen for any other instance. A replay of instance 7 adds
+//    the row again, but the replay of instance 8 removes it, and a node only proposes when it has applied the whole log.
+// 2. Events are appended in the order of their commands, over all machines of the group. The command names no row, and always
+//    takes the oldest. If it named one, a command that failed or was left out of a value would let the next one overtake it.
 // 3. Events survive whatever the state survives, because checkpoints and backups have all tables.
 // 4. The table is bounded. While it's full, which takes a full disk or a flood, `apply` isn't called: see `isFullFor`.
 import type { InstanceId } from '../core/ids.js';
@@ -48,8 +49,9 @@ export const APPEND_EVENTS = { encoding: 'json', bytes: Buffer.from('{"op":"even
 /** A machine's commands are refused while its waiting events take this much memory, which is about 60,000 small ones. */
 export const PENDING_EVENT_BYTES_MAX = 16 * 1024 * 1024;
 /**
- * A machine's timers wait while their own events take this much. The limit is lower, so that a burst of timers neither gets callers
- * refused nor delays their events for long. It ignores the events of callers, who could otherwise keep all timers from firing.
+ * A machine's timers wait while their own events take this much. The limit is lower, so that a burst of timers neither gets
+ * callers refused nor delays their events for long. It ignores the events of callers, who could otherwise keep all timers from
+ * firing.
  */
 const TIMER_EVENT_BYTES_MAX = 2 * 1024 * 1024;
 /** Approximate memory of an event, without its texts. */
@@ -58,8 +60,8 @@ const EVENT_BYTES = 200;
 const APPENDS_MAX = 1024;
 
 /**
- * Events count as memory, but not in the checksum of the tables. Only the proposer's copy gets into the log, so an event with a wrong
- * `Date.now()` does no harm, and must not make the nodes replace their states.
+ * Events count as memory, but not in the checksum of the tables. Only the proposer's copy gets into the log, so an event with a
+ * wrong `Date.now()` does no harm, and must not make the nodes replace their states.
  */
 const EVENTS: MemberFormat<readonly MachineEvent[]> = {
   write: (_former, next) => next,
@@ -77,7 +79,7 @@ const FORMAT = new RowFormat<CommandEvents>({
 });
 const BLANK: CommandEvents = { instance: 0, index: 0, machine: '', isOfTimer: false, events: [] };
 
-/** The only row of its table. */
+/** The last instance that has appended events. It is the only row of its table. */
 interface LastAppend {
   readonly instance: InstanceId;
 }
@@ -89,7 +91,7 @@ const LAST_APPEND = {
 };
 const ROW = 'group';
 
-/** The events of a machine that wait. */
+/** The size of one machine's waiting events. */
 interface Backlog {
   events: number;
   bytes: number;
@@ -107,8 +109,9 @@ export class Outbox {
   });
   readonly #backlogs = new Map<string, Backlog>();
   /**
-   * The instances that have appended events, oldest first, each with the instance of its first command. Old neighbors are merged, so an
-   * entry can cover several instances. This isn't replicated: a node that restores a checkpoint begins with one entry for its past.
+   * The instances that have appended events, oldest first, each with the instance of its first command. Old neighbors are merged,
+   * so an entry can cover several instances. This isn't replicated: a node that restores a checkpoint begins with one entry for
+   * its past.
    */
   #appends: { readonly from: InstanceId; readonly at: InstanceId }[] = [];
 
@@ -129,7 +132,7 @@ export class Outbox {
     this.#lastAppend = new Table(tables, LAST_APPEND);
   }
 
-  /** The number of commands whose events wait. */
+  /** The number of commands whose events are waiting. */
   get size(): number {
     return this.#rows.size;
   }
@@ -169,8 +172,8 @@ export class Outbox {
   }
 
   /**
-   * Returns the instance that a reader of these streams must pass to have everything that the commands up to `instance` have written,
-   * or Infinity while some of that waits. For an old instance, the answer can be a little later than necessary.
+   * Returns the instance that a reader of these streams must pass to have everything that the commands up to `instance` have
+   * written, or Infinity while some of that waits. For an old instance, the answer can be a little later than necessary.
    */
   completedAt(instance: InstanceId, streamPrefix: string): InstanceId {
     for (const row of this.#ordered) {
@@ -207,7 +210,7 @@ export class Outbox {
   }
 }
 
-/** Returns why a machine gets no command now. */
+/** Returns the reason for refusing a command while the machine's outbox is full. */
 export function tooManyEvents(machine: string): string {
   return `too many events of machine ${machine} are waiting to be appended; try again later, and check that the disks have space`;
 }

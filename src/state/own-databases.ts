@@ -1,6 +1,9 @@
-// Machines that keep their state in a database of their own (StateMachine.checkpointInstance). It is written without the
-// node's store, so after a crash it can have more instances than the state of the other machines. These are not applied
-// again, so only the machine knows their results. That's why no result of such a machine is part of the group's state.
+// Supports machines that keep their state in their own database (StateMachine.checkpointInstance).
+//
+// Such a database is written independently of the node's checkpoints. After a crash, the node might restore the checkpoint of
+// instance 100 while the database is at 140. The replay must then skip the machine's commands up to 140, so this node never
+// learns their results. If results were part of the replicated state, as they are for other machines' idempotency keys, it would
+// now differ from its peers. So the group only remembers ONLY_IN_DATABASE, and each node caches the answers that it saw itself.
 import type { InstanceId } from '../core/ids.js';
 import type { Command } from './format/command.js';
 import type { AppliedCommand, CommandOutcome, FinalOutcome } from './outcome.js';
@@ -29,11 +32,11 @@ export class OwnDatabases {
   /** The last instance in any of the databases when they were opened, or -1. */
   furthest: InstanceId = -1;
   readonly #machines: ReadonlyMap<string, StateMachine>;
-  /** What the databases had when they were opened. */
-  readonly #opened = new Map<string, InstanceId>();
-  /** The last instance that each machine had to store. */
-  readonly #given = new Map<string, InstanceId>();
-  /** As JSON, by the position of the command, oldest first. */
+  /** The last instance in each database when it was opened. Commands up to there are skipped. */
+  readonly #storedAtOpen = new Map<string, InstanceId>();
+  /** The last instance that each machine was asked to store. */
+  readonly #required = new Map<string, InstanceId>();
+  /** The answers that this node has seen, as JSON, by the position of their command, oldest first. */
   readonly #answers = new Map<string, string>();
   #characters = 0;
 
@@ -45,27 +48,27 @@ export class OwnDatabases {
 
   /** Must be called before anything is applied. Throws if a machine returns no instance. */
   open(): void {
-    for (const [name, machine] of this.#machines) this.#opened.set(name, lastStored(machine));
-    for (const [name, instance] of this.#opened) this.#given.set(name, instance);
-    this.furthest = Math.max(-1, ...this.#opened.values());
+    for (const [name, machine] of this.#machines) this.#storedAtOpen.set(name, lastStored(machine));
+    for (const [name, instance] of this.#storedAtOpen) this.#required.set(name, instance);
+    this.furthest = Math.max(-1, ...this.#storedAtOpen.values());
   }
 
   /** Returns whether the database had this instance when it was opened. */
   hadAlready(machine: string, instance: InstanceId): boolean {
-    return instance <= (this.#opened.get(machine) ?? -1);
+    return instance <= (this.#storedAtOpen.get(machine) ?? -1);
   }
 
-  /** What the databases need to have, so that the log up to now can be deleted. */
+  /** The instance that each database must contain, so that the log up to now is no longer needed to rebuild it. */
   get needed(): DatabaseInstances {
-    return Object.fromEntries(this.#given);
+    return Object.fromEntries(this.#required);
   }
 
   /** Called when the state of a machine was replaced by that after `instance`. */
   replaced(machine: string, instance: InstanceId): void {
     if (!this.names.has(machine)) return;
-    this.#given.set(machine, instance);
-    this.#opened.delete(machine);
-    this.furthest = Math.max(-1, ...this.#opened.values());
+    this.#required.set(machine, instance);
+    this.#storedAtOpen.delete(machine);
+    this.furthest = Math.max(-1, ...this.#storedAtOpen.values());
   }
 
   /** Lets the machines store what the commands of an instance have changed. Throws Halt. */
@@ -73,7 +76,7 @@ export class OwnDatabases {
     for (const [name, machine] of this.#machines) {
       if (this.hadAlready(name, instance) || !commands.some((command) => command.machine === name)) continue;
       if (machine.commit === undefined) continue;
-      this.#given.set(name, instance);
+      this.#required.set(name, instance);
       try {
         notPromise(machine.commit(instance));
       } catch (error) {
@@ -94,7 +97,7 @@ export class OwnDatabases {
   /** Called when a machine has run a command. Keeps the answer, because the request may be repeated. */
   ran(machine: string, { instance, index }: LogPosition, answer: FinalOutcome): void {
     // Without `commit`, a machine need not store anything for a command that changes nothing.
-    if (answer.applied && answer.isRead !== true) this.#given.set(machine, instance);
+    if (answer.applied && answer.isRead !== true) this.#required.set(machine, instance);
     const position = `${instance}.${index}`;
     const text = textOf(answer);
     this.#answers.set(position, text);
@@ -106,7 +109,7 @@ export class OwnDatabases {
     }
   }
 
-  /** Returns undefined if only the database knows it. */
+  /** Returns the answer to the command at this position, or undefined if this process hasn't run it or has dropped the answer. */
   answerAt({ instance, index }: LogPosition): CommandOutcome | undefined {
     const text = this.#answers.get(`${instance}.${index}`);
     return text === undefined ? undefined : (JSON.parse(text) as CommandOutcome);

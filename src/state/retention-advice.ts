@@ -6,7 +6,10 @@ import { KEEP_BYTES_MIN } from './system/settings.js';
 
 const MEGABYTE = 1024 * 1024;
 
-/** `first` is the first kept value. `isOwn` says whether the reader has access to this group. Other tenants and /readyz must not learn the names of its streams. */
+/**
+ * Returns the advice as text. `first` is the instance of the first kept value. `isOwn` says whether the reader has access to this
+ * group, because other tenants and /readyz must not learn the names of its streams.
+ */
 export function retentionAdvice(state: ReplicatedState, group: string, first: InstanceId, isOwn: boolean): string {
   const { retention } = state.settings;
   const url = `$PAXMESH_URL/v1/groups/${group}`;
@@ -38,7 +41,10 @@ export function retentionAdvice(state: ReplicatedState, group: string, first: In
   ].join('; ');
 }
 
-/** Returns the oldest stream if at least half of the log from `first` on is live values, so that only deleting them helps. Otherwise null. */
+/**
+ * Returns the oldest stream if at least half of the log from `first` on is live values, so that only deleting them helps.
+ * Otherwise null.
+ */
 export function fillingStream(state: ReplicatedState, first: InstanceId): string | null {
   const { features, metadata, settings } = state;
   const oldest = features.oldestValue(STREAM);

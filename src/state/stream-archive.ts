@@ -1,10 +1,10 @@
 // The archive: where the values of streams are once the log has been trimmed past them.
 //
-// A stream's values are only in the log, between key changes, lock renewals and the values of streams that were deleted long ago. The
-// log can only be trimmed at its beginning, so one old value would keep all that garbage. Instead, a node copies the live values from the
-// beginning of the log to its end, in pages, and the ordinary trim advances. This is the cleaner of a log-structured file system
-// (Rosenblum and Ousterhout, 1992), except that the copies are committed like any other value. So the store, copying and backups don't
-// know about pages, and a move can stop anywhere.
+// A stream's values are only in the log, between key changes, lock renewals and the values of streams that were deleted long ago.
+// The log can only be trimmed at its beginning, so one old value would keep all that garbage. Instead, a node copies the live
+// values from the beginning of the log to its end, in pages, and the ordinary trim advances. This is the cleaner of a
+// log-structured file system (Rosenblum and Ousterhout, 1992), except that the copies are committed like any other value. So the
+// store, copying and backups don't know about pages, and a move can stop anywhere.
 //
 //                 range.first                    range.end
 //                     |                              |
@@ -16,22 +16,24 @@
 //                                                                         v   v
 //     after:                                         |....v.....v...v....[P] [P]|
 //
-// Each page has a row in the state, which maps a range of ids to the instance that has the page. Values keep their ids, so the positions
-// in the rows of streams and consumers, and those that followers have saved, stay valid. In time a page becomes the oldest thing in the log.
-// It's then moved again, without the values that have died since.
+// Each page has a row in the state, which maps a range of ids to the instance that has the page. Values keep their ids, so the
+// positions in the rows of streams and consumers, and those that followers have saved, stay valid. In time a page becomes the
+// oldest thing in the log. It's then moved again, without the values that have died since.
 //
 // The invariants:
 //
-// 1. Every live value with an id in `range` is in the page whose row covers that id, unless that page records a hole there. The ids
-//    between two rows have no live values.
+// 1. Every live value with an id in `range` is in the page whose row covers that id, unless that page records a hole there. The
+//    ids between two rows have no live values.
 // 2. The log is kept from `heldFrom` on, so it has every page, and it continues where `range` ends.
-// 3. A dead value never comes back to life. So any page, and any original instance, is a valid source for its range forever, and a
-//    move that was prepared on an older state is still right. It's only refused if another move came first.
-// 4. A page only has values that were live in the instance that has it. So once the log is trimmed past a deletion, no copy of the
-//    deleted values is left.
-// 5. The last deletion mark of a stream counts as live for as long as the group remembers the stream. Otherwise a follower that lags
-//    would keep a deleted entity. Marks don't hold the log, though: those before the oldest value are trimmed, and their reader gets a gap.
-// 6. A move that drops values tells the consumers that haven't handled them, in the same command (features/consumers/consumers.ts).
+// 3. A dead value never comes back to life. So any page, and any original instance, is a valid source for its range forever, and
+//    a move that was prepared on an older state is still right. It's only refused if another move came first.
+// 4. A page only has values that were live in the instance that has it. So once the log is trimmed past a deletion, no copy of
+//    the deleted values is left.
+// 5. The last deletion mark of a stream counts as live for as long as the group remembers the stream. Otherwise a follower that
+//    lags would keep a deleted entity. Marks don't hold the log, though: those before the oldest value are trimmed, and their
+//    reader gets a gap.
+// 6. A move that drops values tells the consumers that haven't handled them, in the same command
+//    (features/consumers/consumers.ts).
 //
 // features/streams/archive.ts has the rows, and engine/group/archive/ reads and writes the pages.
 import { asBuffer, ByteReader, ByteWriter } from '../base/bytes.js';
@@ -68,7 +70,10 @@ export interface Move {
 export interface StreamArchive {
   /** The instances whose live values were moved, or null. */
   readonly range: IdRange | null;
-  /** The first instance that streams need in the log: the oldest page, or the first value that wasn't moved. Infinity if there is none. */
+  /**
+   * The first instance that streams need in the log: the oldest page, or the first value that wasn't moved. Infinity if there is
+   * none.
+   */
   readonly heldFrom: InstanceId;
   /** The part of the log from the oldest page to the newest one, or null if there are no pages. */
   readonly pagesInLog: IdRange | null;

@@ -1,12 +1,12 @@
-// How long the processor has worked for the thread of the node. `process.cpuUsage` also counts Node.js's other threads, which
-// work most for code that is new.
+// Measures the CPU time of this thread. `process.cpuUsage` includes Node.js's other threads, which are busiest when code runs for
+// the first time.
 import { openSync, readSync } from 'node:fs';
 import type { Millis } from '../core/ids.js';
 
 const NANOS_PER_MS = 1e6;
 const MICROS_PER_MS = 1000;
 const text = Buffer.alloc(64);
-/** Only Linux has this file. */
+/** Only Linux has this file. Elsewhere, the CPU time of the whole process is used. */
 const file = opened('/proc/thread-self/schedstat');
 
 export function threadMs(): Millis {

@@ -1,7 +1,7 @@
 // The limit for values, and the resulting limit for commands. JSON commands contain bytes as base64, which is a third
 // longer, plus a key and a few fields. Errors mention the value limit, and frames leave space for the command.
 
-/** Key, content type and conditions, each of the greatest length and escaped. */
+/** Space for a command's key, content type and conditions, each at its maximum length and fully escaped. */
 const FIELDS_BYTES_MAX = 16 * 1024;
 
 /** The highest possible value limit. Every node accepts commands of this size from its peers. */
