@@ -37,9 +37,13 @@ export class NameMap<Value> {
     if (this.#shard(this.#shardIndexOf(name)).delete(name)) this.#size -= 1;
   }
 
-  /** The map can change during the iteration. Then some changes are seen and some are not. */
+  /**
+   * Yields every name that is in the map whenever the iteration continues. Names that are added or deleted in between may or may not
+   * appear. Each shard's names are copied first, because a proposer can delete a name and undo that between two steps, which moves
+   * it to a buffer or a new shard that a live iterator would never visit.
+   */
   *names(): Generator<string, void> {
-    for (const index of this.#shards.keys()) yield* this.#shard(index).keys();
+    for (const index of this.#shards.keys()) yield* [...this.#shard(index).keys()];
   }
 
   #split(): void {
