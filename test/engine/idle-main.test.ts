@@ -58,8 +58,8 @@ test('a new voter that has missed the extensions of the lease waits until the le
   const votes = ({ id, role }: MemberView) => id === 'd' && role === 'voter';
   await cluster.until('d votes', () => cluster.group('d').members.list().members.some(votes));
 
-  // The master can't renew its lease, but rightly relies on the last extension.
-  cluster.isLost = ({ from }) => from === master;
+  // The master is cut off, and rightly relies on the last extension.
+  cluster.isLost = ({ from, to }) => from === master || to === master;
   const masters = () => [...cluster.ids, 'd'].filter((id) => cluster.group(id).master.view().self);
   for (let ms = 0; ms < 20_000; ms += 100) {
     await cluster.run(100);
