@@ -12,7 +12,9 @@ spec:
       args: [sleep, infinity]
       env:
         - { name: PAXMESH_NODE, value: paxmesh-0 }
-        - { name: PAXMESH_URL_ADVERTISED, value: 'http://paxmesh-0.paxmesh-peers:7001' }
+        - { name: PAXMESH_URL_ADVERTISED, value: 'http://paxmesh-0:7001' }
+        # A restore from standard input keeps a copy of the backup here.
+        - { name: TMPDIR, value: /data }
       securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
       volumeMounts: [{ name: data, mountPath: /data }]
   volumes:

@@ -7,6 +7,8 @@ import type { Pod } from 'kubernetes-types/core/v1.js';
 
 /** The longest wait for anything. It has to include pulling the image and attaching a volume. */
 export const WAIT_SECONDS = 600;
+/** Some container runtimes never end a `kubectl exec` whose command has exited without reading its input. */
+const KUBECTL_MS_MAX = (WAIT_SECONDS + 60) * 1000;
 const POLL_MS = 1000;
 
 export class Namespace {
@@ -23,7 +25,7 @@ export class Namespace {
 
   /** Runs kubectl with `input` on its standard input, and returns its output. Rejects with its error output if it fails. */
   async kubectl(args: readonly string[], input: string | Buffer = ''): Promise<Buffer> {
-    const child = spawn('kubectl', [...this.#options, ...args]);
+    const child = spawn('kubectl', [...this.#options, ...args], { timeout: KUBECTL_MS_MAX });
     // If kubectl exits without reading its input, its status and its error output say why.
     child.stdin.on('error', () => undefined).end(input);
     const [output, errors, [status]] = await Promise.all([
@@ -31,7 +33,8 @@ export class Namespace {
       text(child.stderr),
       once(child, 'close'),
     ]);
-    if (status !== 0) throw new Error(`kubectl ${args.join(' ')} failed: ${errors.trim() || output}`);
+    if (status !== 0)
+      throw new Error(`kubectl ${args.join(' ')} ${child.killed ? 'timed out' : 'failed'}: ${errors.trim() || output}`);
     return output;
   }
 

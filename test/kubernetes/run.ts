@@ -67,10 +67,9 @@ async function test(plan: Plan, redis?: readonly string[]): Promise<boolean> {
       redis === undefined ? {} : { PAXMESH_STORE: redis.map((url) => named(url, namespace.name)).join() };
     const install: Step = { name: 'the installation', isSeamless: true, run: () => installation.install(settings) };
     for (const step of [install, ...plan.steps]) await runStep(installation, step);
-    if (redis !== undefined) {
-      await installation.scale(0);
-      await installation.call('deleteKeys', keysOf(installation));
-    }
+    // With running pods, Kubernetes would keep the namespace for half of their grace period.
+    await installation.scale(0);
+    if (redis !== undefined) await installation.call('deleteKeys', keysOf(installation));
     await namespace.run(`delete namespace ${namespace.name} --timeout ${WAIT_SECONDS}s`);
     return true;
   } catch (error) {
