@@ -1,4 +1,5 @@
-// The rule for all loops: which errors they wait for, for how long, and when they say so. docs/client.md describes it.
+// The rule for all loops: which errors they wait for, for how long, and when they say so. docs/client.md describes it. With a
+// rule for each loop, a proxy's brief 404 could end `lead` on all servers while watches survived it.
 import {
   type ErrorCode,
   isOutage,
