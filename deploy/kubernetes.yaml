@@ -88,10 +88,12 @@ spec:
             httpGet: { path: /livez, port: 7001 }
             failureThreshold: 6
             terminationGracePeriodSeconds: 30
-          # A node reads its checkpoint and its log before it listens.
+          # A node reads its checkpoint and its log before it listens, and gets ten minutes for that. The pod can't be ready until
+          # this probe has succeeded, so it runs every second.
           startupProbe:
             httpGet: { path: /livez, port: 7001 }
-            failureThreshold: 60
+            periodSeconds: 1
+            failureThreshold: 600
             terminationGracePeriodSeconds: 30
           resources: { requests: { cpu: 500m, memory: 1Gi }, limits: { memory: 1Gi } }
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
