@@ -29,7 +29,7 @@ test('a misspelled scenario or option is refused with the nearest name', () => {
   assert.match(option.stderr, /^there is no option --minute \(did you mean --minutes\?\)/);
 });
 
-test('a run without any time has one round, and passes', () => {
+test('a run of zero minutes has one round, and passes', () => {
   const { status, stdout } = runWith('null', 0);
   assert.equal(status, 0);
   assert.match(stdout, /closed 1 false\n\nPASSED: demo.*\n {2}faults: kill 1\n {2}counts: rounds 1\n$/);

@@ -78,7 +78,7 @@ describe('a client command', () => {
     assert.deepEqual(await Promise.all(commands.map(statusOf)), [0, 0, 0, 1]);
   });
 
-  test('takes no group for a backup, which has all of them', async () => {
+  test('rejects --group for a backup, which covers all groups', async () => {
     const { status: exit, stderr } = await paxmesh(['backup', '--group', 'jobs'], { env });
     assert.equal(exit, 2);
     assert.match(stderr, /^paxmesh: unknown option --group\b/);
@@ -103,7 +103,7 @@ describe('a client command', () => {
     assert.match(stderr, /does not come from a Paxmesh node; if its API has a prefix, add that to the address\n$/);
   });
 
-  test('proposes under a key of its own, and names it when the outcome is unknown', async () => {
+  test('proposes with a generated idempotency key, and prints it when the outcome is unknown', async () => {
     status = 504;
     answer = '{"code":"proposal-timeout","detail":"timeoutMs passed","outcome":"unknown"}';
     const { stderr } = await paxmesh(['propose', '1'], { env });
@@ -213,14 +213,14 @@ describe('a client command', () => {
     assert.equal(stderr, 'paxmesh: unauthenticated: send a token (outcome: none)\n');
   });
 
-  test('takes the file of a backup as a word, or with --out', async () => {
+  test('takes the file of a backup as an argument, or with --out', async () => {
     for (const args of [['/dev/null'], ['--out', '/dev/null']]) {
       const { stderr } = await paxmesh(['backup', ...args], { env });
       assert.equal(stderr, 'paxmesh: /dev/null is not a regular file\n');
     }
   });
 
-  test('goes on to the next node when the first one had no part in it', async () => {
+  test('tries the next node when the first one did not handle the request', async () => {
     status = 503;
     answer = '{"attemptOutcome":"none","code":"no-quorum","detail":"","outcome":"unknown","status":503}';
     const before = requests.length;
@@ -228,7 +228,7 @@ describe('a client command', () => {
     assert.equal(requests.slice(before).filter(({ method }) => method === 'POST').length, 2);
   });
 
-  test('goes on to the next node when the first one was removed from the cluster', async () => {
+  test('tries the next node when the first one was removed from the cluster', async () => {
     const refusal = '{"attemptOutcome":"none","code":"not-a-member","detail":"","outcome":"unknown"}';
     const removed = nodeServer(({ url: path }, response) => {
       if (path === '/v1/node') response.end('{"live":true}');
@@ -262,7 +262,7 @@ describe('a client command', () => {
     );
   });
 
-  test('goes on to the next node when the first one is frozen', async () => {
+  test('tries the next node when the first one is frozen', async () => {
     const frozen = nodeServer(() => undefined).listen(0, '127.0.0.1');
     await once(frozen, 'listening');
     const url = `http://127.0.0.1:${(frozen.address() as AddressInfo).port}`;
@@ -283,7 +283,7 @@ describe('a client command', () => {
     assert.match(stderr, /^paxmesh: cannot reach http:\S+: \w+ \(outcome: unknown\)\n$/);
   });
 
-  test('follows on while a proxy answers that it does not reach its node', async () => {
+  test('keeps following while a proxy reports that it cannot reach its node', async () => {
     const commit = (id: number) => `data: {"type":"commit","instanceId":${id},"values":[]}\n\n`;
     const answers = [
       [200, commit(1)],
@@ -303,7 +303,7 @@ describe('a client command', () => {
     assert.equal(stdout, '1  \n2  \n');
   });
 
-  test('does not follow on in the log of another cluster', async () => {
+  test('stops following when the log belongs to another cluster', async () => {
     const requested: string[] = [];
     const replaced = nodeServer(({ url = '' }, response) => {
       if (url !== '/v1/node') requested.push(url);

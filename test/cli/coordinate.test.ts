@@ -25,7 +25,7 @@ async function world() {
   return { start, run, paxmesh: new Paxmesh({ urls: url }) };
 }
 
-test('paxmesh lock runs a program with the fence, ends as it ends, and does not run it while the lock is held', async () => {
+test('paxmesh lock runs a program with the fence, exits with its status, and does not run it while the lock is held', async () => {
   const { run, paxmesh } = await world();
   const program = ['--', 'sh', '-c', 'echo "fence $PAXMESH_FENCE"; exit 7'];
   assert.deepEqual(await run('lock', 'billing', ...program), { status: 7, output: 'fence 1\n', errors: '' });
@@ -58,7 +58,7 @@ async function family(start: Awaited<ReturnType<typeof world>>['start'], ...opti
 
 const ENDING = { SIGTERM: 143, SIGHUP: 129, SIGQUIT: 131, SIGUSR1: 138 } as const;
 for (const [signal, status] of Object.entries(ENDING) as [NodeJS.Signals, number][]) {
-  test(`paxmesh lock ends everything that the program has started before it releases the lock after ${signal}`, async () => {
+  test(`paxmesh lock stops everything that the program has started before it releases the lock after ${signal}`, async () => {
     const { start, paxmesh } = await world();
     const { child, exited, isOver } = await family(start);
     const next = paxmesh.lock('billing', { waitMs: 60_000 });
@@ -77,7 +77,7 @@ test('paxmesh lock leaves nothing running when it is killed', async () => {
   await eventually('nothing is left running', isOver);
 });
 
-test('paxmesh lock ends everything that the program has started when the lock is lost', async () => {
+test('paxmesh lock stops everything that the program has started when the lock is lost', async () => {
   const { start, paxmesh } = await world();
   const { child, exited, fence, isOver } = await family(start, '--ttl', '3s');
   const errors = text(child.stderr);

@@ -38,13 +38,13 @@ async function ask(url: string, headers = {}, signal?: AbortSignal): Promise<str
 }
 
 describe('the dashboard of paxmesh dev', () => {
-  it('comes from another node when one is down', async () => {
+  it('is served by another node when one is down', async () => {
     const up = await node((_request, response) => response.end('up'));
     const url = await behind(await freePort(), up);
     assert.equal(await ask(url), 'up');
   });
 
-  it('comes from another node when one never answers', async () => {
+  it('is served by another node when one never answers', async () => {
     const paused = await node(() => undefined);
     const up = await node((_request, response) => response.end('up'));
     const url = await behind(paused, up);
@@ -59,12 +59,12 @@ describe('the dashboard of paxmesh dev', () => {
     );
   });
 
-  it('passes on every header as it is', async () => {
+  it('forwards every header unchanged', async () => {
     const url = await behind(await node(({ headers }, response) => response.end(headers.trailer)));
     assert.equal(await ask(url, { Trailer: 'x', 'Transfer-Encoding': 'chunked' }), 'x');
   });
 
-  it('still comes after odd, aborted and half-closed requests', async () => {
+  it('is still served after odd, aborted and half-closed requests', async () => {
     const url = await behind(await node((_request, response) => response.end('up')));
     await sendOddRequests(Number(new URL(url).port), ['/']);
     assert.equal(await ask(url), 'up');

@@ -22,7 +22,7 @@ test('dev refuses a setting that it chooses for its nodes, and says what to use'
   assert.equal(stderr, 'paxmesh: paxmesh dev does not support PAXMESH_LISTEN: use --port\n');
 });
 
-test('dev and an app refuse the data of each other', async () => {
+test("dev and an app refuse each other's data", async () => {
   const program = `
 import { createServer } from 'node:http';
 import { attach } from '${import.meta.resolve('../../src/index.js')}';

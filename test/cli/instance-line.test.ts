@@ -9,7 +9,7 @@ const value = (encoding: string, text: string, more = ''): string =>
   `{"index":0,"machine":"log","encoding":"${encoding}","value":${text}${more}}`;
 
 describe('the line of an instance', () => {
-  it('shows each value as it stands in the log', () => {
+  it('shows each value as it appears in the log', () => {
     const json = '{"__proto__":1, "n":12345678901234567890,"e":1e400}';
     const line = instanceLine(instance(value('json', json), value('utf8', '"a\\nb"'), value('base64', '"AP8="')));
     assert.equal(line, `7  log ${json}  |  log "a\\nb"  |  log base64:AP8=`);
@@ -21,7 +21,7 @@ describe('the line of an instance', () => {
     assert.equal(cut, `7  log "${'é'.repeat(199)}…`);
   });
 
-  it('shows a value that is nested as deep as the server takes it', () => {
+  it('shows a value that is nested as deeply as the server allows', () => {
     const deep = `${'['.repeat(500)}${']'.repeat(500)}`;
     assert.equal(instanceLine(instance(value('json', deep))), `7  log ${'['.repeat(200)}…`);
   });
@@ -38,7 +38,7 @@ describe('the line of an instance', () => {
     assert.equal(line, '7  log 1 (not applied: duplicate)');
   });
 
-  it('stands for each item of a page', () => {
+  it('is printed for each item of a page', () => {
     const page = `{"items":[${instance(value('json', '1'))},${instance(value('json', '"]}"'))}],"next":2}`;
     assert.deepEqual(itemsIn(page).map(instanceLine), ['7  log 1', '7  log "]}"']);
     assert.deepEqual(itemsIn('{"items":[],"next":0}'), []);

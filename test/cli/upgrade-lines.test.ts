@@ -6,7 +6,7 @@ function node(id: string, newest: number, waitsFor: string[] = [], switchInMs: n
   return { id, version: `0.${newest}.0`, protocol: { used, newest, waitsFor, switchInMs } };
 }
 
-test('status says nothing about versions unless an upgrade is under way', () => {
+test('status says nothing about versions unless an upgrade is in progress', () => {
   assert.deepEqual(upgradeLines([node('a', 1), { id: 'b', version: null, protocol: null }]), []);
   assert.deepEqual(upgradeLines([node('a', 2, [], null, 2), node('b', 2, [], 0)]), []);
 });

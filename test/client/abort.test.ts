@@ -5,7 +5,7 @@ import { either } from '../../packages/client/src/abort.js';
 import { collectGarbage } from '../live-memory.js';
 import { until } from '../until.js';
 
-test('a call ends at the timeout of its caller, also after a garbage collection', async () => {
+test('a call ends at the timeout of its caller, even after a garbage collection', async () => {
   const signal = either(AbortSignal.timeout(200), new AbortController().signal);
   for (let run = 0; run < 2; run++) {
     await pause(20);

@@ -9,7 +9,7 @@ import { keeper } from '../cluster/keeper.js';
 const keep = keeper(after);
 const CALLS = 5000;
 
-test('a burst of calls is served while the master is killed, and each call has its effect once', async () => {
+test('a burst of calls is served while the master is killed, and each call takes effect once', async () => {
   const cluster = keep(await Cluster.start({ env: { PAXMESH_LEASE_MS: '1000' } }));
   const paxmesh = new Paxmesh({ urls: cluster.urls, timeoutMs: 120_000 });
 

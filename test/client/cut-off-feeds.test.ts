@@ -76,7 +76,7 @@ test('a node that is cut off sends no bookmarks, and ends its feeds after 15 sec
   await eventually('local ones get bookmarks again', () => local.every(({ types }) => types.includes('bookmark')));
 });
 
-test('a node that is behind catches up before it judges the start of a feed', async () => {
+test('a node that is behind catches up before it validates the start of a feed', async () => {
   const { a, c, network, cutOff } = await start();
   await cutOff();
   const proposed = await fetch(`${a}/v1/groups/main/proposals`, { method: 'POST', body: 'x' });

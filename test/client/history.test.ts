@@ -9,7 +9,7 @@ import { inWorld } from '../world/tests.js';
 const { after, test } = inWorld();
 const keep = keeper(after);
 
-test('positions in an earlier cluster mean nothing in a new one, and everything else goes on', async () => {
+test('positions in an earlier cluster mean nothing in a new one, and everything else keeps working', async () => {
   const cluster = keep(await Cluster.start({ nodes: 1 }));
   const paxmesh = new Paxmesh({ urls: cluster.urls });
   for (let number = 0; number < 50; number++) await paxmesh.kv.put('old', number);

@@ -53,7 +53,7 @@ const FRAMES: Readonly<Record<string, object>> = {
 };
 
 for (const moment of ['while it runs', 'at its last message', 'after a gap']) {
-  test(`a stream over HTTP can be left in any way ${moment}`, async (t) => {
+  test(`a stream over HTTP can be closed in any way ${moment}`, async (t) => {
     const server = createServer(({ url = '' }, response) => {
       const { pathname, searchParams } = new URL(url, 'http://node');
       const isGap = searchParams.get('from') === '1';
@@ -72,7 +72,7 @@ for (const moment of ['while it runs', 'at its last message', 'after a gap']) {
   });
 }
 
-test('a stream inside a node can be left in any way, and ends with its node', async () => {
+test('a stream inside a node can be closed in any way, and ends with its node', async () => {
   const seats = { name: 'seats', apply: () => ({ result: null }), query: () => 1 };
   const node = await createTestNode({ machines: [seats] });
   await node.propose(1);

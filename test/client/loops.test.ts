@@ -140,7 +140,7 @@ function assertOneLineEach({ lines, name }: Program): void {
   );
 }
 
-test('all loops wait while a proxy answers nonsense for two minutes, and each says so once', async () => {
+test('all loops wait while a proxy returns garbage for two minutes, and each says so once', async () => {
   await using program = new Program();
   const { finish } = await startLoops(program);
   await program.suffer(NONSENSE['a 404 page'], 5000);
@@ -164,7 +164,7 @@ test('no answer of a proxy counts as a refusal', async () => {
   }
 });
 
-test('all loops continue after a restart in silence, and after a long outage with one line each', async () => {
+test('all loops continue silently after a restart, and after a long outage with one line each', async () => {
   await using program = new Program();
   const { finish } = await startLoops(program);
   const node = cluster.node('a');
@@ -293,7 +293,7 @@ test('a leader prints each error even if it is awaited, and runs again after a p
   assert.equal(lines[1], `lead ${name} has failed, and tries again in 2 s: the key exists`);
 });
 
-test('a leader outlasts any refusal, even from its start', async () => {
+test('a leader survives any refusal, even from its start', async () => {
   await using program = new Program();
   const suffered = program.suffer(refusal(401, 'unauthenticated'), 5 * MINUTE);
   let leads = false;

@@ -132,7 +132,7 @@ test('a request that waits in line for a lock is pending until it has the lock',
   assert.equal(await state(), 'applied');
 });
 
-test('calls that are under way together travel in few requests, each with its own answer', async () => {
+test('concurrent calls are batched into few requests, and each gets its own answer', async () => {
   const { proxy, paxmesh } = await world();
   const all = [
     ...Array.from({ length: 2000 }, (_, n) => paxmesh.kv.put(`burst/${n}`, n)),
@@ -151,7 +151,7 @@ test('calls that are under way together travel in few requests, each with its ow
   assert.equal(next, 2000);
 });
 
-test('no lock is lost while the nodes have more to do than they manage', async () => {
+test('no lock is lost while the nodes are overloaded', async () => {
   const { url } = await world();
   const commandMs = 8;
   let busyUntil = 0;
@@ -167,7 +167,7 @@ test('no lock is lost while the nodes have more to do than they manage', async (
   assert.equal(locks.filter(({ isHeld }) => isHeld).length, 500);
 });
 
-test('a node that does not know the token or the group is passed over', async () => {
+test('a node that does not know the token or the group is skipped', async () => {
   const token = 'the-new-token-of-the-shop';
   const group = 'shop';
   const apps = [

@@ -52,7 +52,7 @@ function skipToMembers(context: TestContext): void {
   context.mock.method(clock, 'now', () => now() + 5000);
 }
 
-test('a client goes on with members that it was not told of, and not with a node of another cluster', async (t) => {
+test('a client fails over to members that it has discovered, but not to a node of another cluster', async (t) => {
   const foreign = await standIn('foreign', 'gid-2');
   const later = await standIn('later', 'gid-1');
   const named = await standIn('named', 'gid-1', () => [named.url, foreign.url, later.url]);

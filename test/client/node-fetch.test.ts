@@ -24,7 +24,7 @@ async function urlOf(context: TestContext, server: Server): Promise<string> {
 const serve = (context: TestContext, listener: RequestListener) => urlOf(context, createServer(listener));
 const JSON_TYPE = { 'content-type': 'application/json', etag: '"1.0"', 'paxmesh-name': 'key' };
 
-test('calls follow the redirections of a proxy', async (t) => {
+test("calls follow a proxy's redirects", async (t) => {
   const node = await serve(t, (_request, response) => response.writeHead(200, JSON_TYPE).end('17'));
   const proxy = await serve(t, (request, response) => {
     response.writeHead(307, { location: `http://${node}${request.url}` }).end();
@@ -40,7 +40,7 @@ test('an address without the prefix of the API is refused with the advice to add
   });
 });
 
-test('an answer that ends in the middle is asked for again', async (t) => {
+test('a request whose response is cut off is retried', async (t) => {
   let requests = 0;
   const node = await serve(t, (_request, response) => {
     requests += 1;
@@ -70,7 +70,7 @@ test('a write that a node may have received has an unknown outcome', async (t) =
   await assert.rejects(exchange(httpFetch() ?? fetch, request), { code: 'unreachable', outcome: 'unknown' });
 });
 
-test('calls are repeated and given up although a test of the app has replaced the timers', async (t) => {
+test("calls retry and time out even if the app's tests use fake timers", async (t) => {
   let requests = 0;
   const node = await serve(t, (_request, response) => {
     requests += 1;
@@ -85,7 +85,7 @@ test('calls are repeated and given up although a test of the app has replaced th
   });
 });
 
-test('an address that is refused is not repeated with its password', () => {
+test('the error for an invalid address does not include its password', () => {
   for (const urls of ['http://ada:secret@web', 'ada:secret@web:7001', 'http://ada:sec/ret@web']) {
     assert.throws(
       () => new Paxmesh({ urls }),

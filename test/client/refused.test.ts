@@ -41,7 +41,7 @@ test('a server that was removed leads and watches again when it is added again',
   assert.equal(await led, undefined);
 });
 
-test('when a token is removed, everything that used it says so, and the process goes on', async () => {
+test('when a token is removed, everything that used it says so, and the process keeps running', async () => {
   const admin = 'root-0123456789abcdef';
   const cluster = keep(await Cluster.start({ nodes: 1, env: { PAXMESH_TOKENS: `root:admin:${admin}` } }));
   const [url] = cluster.urls;

@@ -52,7 +52,7 @@ function served(connections: readonly (readonly object[] | string | null)[], pie
   return { positions, paxmesh, kv: paxmesh.kv };
 }
 
-test('a connection that ends in the middle of an instance shows nothing of it, and the next one shows it whole', async () => {
+test('a watch shows nothing of an instance that a lost connection cuts off, and all of it after reconnecting', async () => {
   const { positions, kv } = served([
     [reset, put('a', 1), put('b', 1), ready('g.1'), put('a', 2)],
     [reset, put('a', 3)],
@@ -86,7 +86,7 @@ test('a mirror goes from the state after one instance to the next, and after a r
   );
 });
 
-test('after a restore a mirror has the values of the new history, also where the ETags are the same', async () => {
+test('after a restore a mirror has the values of the new history, even where the ETags are the same', async () => {
   for (const options of [{}, { defaults: {} }]) {
     const { kv } = served([
       [reset, put('a', 1), put('b', 1), ready('g.1')],
@@ -129,7 +129,7 @@ test('a mirror reports an outage when every node has failed, and not when anothe
   }
 });
 
-test('a watch of a machine goes on at its position, and does not repeat an answer after a lost connection', async () => {
+test('a watch of a machine resumes at its position, and does not repeat an answer after a lost connection', async () => {
   const answer = (value: unknown, id: string) => ({ type: 'answer', instanceId: 1, value, id });
   const { positions, paxmesh } = served([
     [answer({ a: 1 }, 'g.1'), answer({ a: 2 }, 'g.2'), { type: 'bookmark', instanceId: 3, id: 'g.3' }],

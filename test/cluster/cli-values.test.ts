@@ -41,7 +41,7 @@ test('kv get tells a missing key from a cluster that does not answer by its exit
   assert.equal(await statusOf(url, 'add', 'seats', 'one'), 2);
 });
 
-test('a negative number is a word, and JSON is printed on one line', async () => {
+test('a negative number is an argument, and JSON is printed on one line', async () => {
   const app = await host({}, { forceCloseConnections: true });
   const url = await app.listen({ port: 0, host: '127.0.0.1' });
   await app.paxmesh.whenReady();

@@ -288,7 +288,7 @@ test('status shows only the group that is asked for', async () => {
   await fails(1, ['status', '--group', 'billing'], /^paxmesh: group-not-found: /);
 });
 
-test('a wrong command line exits with 2, names the help, and the right word for a misspelled one', async () => {
+test('invalid arguments exit with 2, point to the help, and suggest the right spelling', async () => {
   for (const [words, reason] of [
     [[], /no command given/],
     [['stats'], /did you mean status\?/],

@@ -23,7 +23,7 @@ async function metric({ url }: NodeProcess, name: string): Promise<number> {
   return Number(line.split(' ').at(-1));
 }
 
-test('an overloaded node refuses proposals with Retry-After, keeps its memory bounded and recovers at once', async () => {
+test('an overloaded node refuses proposals with Retry-After, keeps its memory bounded and recovers immediately', async () => {
   const cluster = keep(await Cluster.start({ env: { PAXMESH_LEASE_MS: '2000' } }));
   const follower = keep(new SocketFollower({ url: cluster.urls[0] ?? '', everything: true }));
   const node = await cluster.master();

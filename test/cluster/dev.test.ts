@@ -110,7 +110,7 @@ async function untilNothingListens(ports: readonly number[]): Promise<void> {
   await eventually('all ports are free', async () => !(await Promise.all(ports.map(isListening))).includes(true));
 }
 
-test('settings in the environment are those of the nodes, the printed commands work with tokens, and a killed npm ends the nodes', async () => {
+test('nodes inherit settings from the environment, the printed commands work with tokens, and killing npm stops the nodes', async () => {
   const { args, port } = await world('--nodes', '1');
   const PAXMESH_TOKENS = 'viewer:read:look-only,owner:admin:do-anything';
   const settings = { PAXMESH_TOKENS, PAXMESH_LEASE_MS: '3000', npm_lifecycle_event: 'start' };

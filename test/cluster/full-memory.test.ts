@@ -8,7 +8,7 @@ import { eventually, READY_MS } from './node-process.js';
 
 const keep = keeper(after);
 
-test('clients that fill the memory end no node, and every node starts again', async () => {
+test('clients that fill the memory crash no node, and every node can restart', async () => {
   const cluster = keep(await startSmall([200, 200, 140]));
   const { calls, isFull } = await fillMemory(cluster, READY_MS, true);
   assert.ok(isFull, JSON.stringify(calls));

@@ -10,7 +10,7 @@ import { verify } from './verify.js';
 
 const keep = keeper(after);
 
-test('the other nodes go on without a killed master, and nothing is lost when all are killed at once', async () => {
+test('the other nodes keep running without a killed master, and nothing is lost when all are killed at once', async () => {
   const cluster = keep(await Cluster.start({ env: { PAXMESH_LEASE_MS: '2000' } }));
   const followers = cluster.nodes.flatMap(({ url }) => [
     keep(new SocketFollower({ url, everything: true })),

@@ -11,7 +11,7 @@ import { eventually, NodeProcess, pause } from './node-process.js';
 const { after, test } = inWorld();
 const keep = keeper(after);
 
-test('a cluster whose nodes all moved to new addresses at once comes back by itself', async () => {
+test('a cluster whose nodes all moved to new addresses at once recovers automatically', async () => {
   const cluster = keep(await Cluster.start());
   // Each node must have the members on its disk.
   for (const url of cluster.urls) assert.equal((await post(url, '"before"', null)).type, 'acknowledged');

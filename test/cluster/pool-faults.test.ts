@@ -36,7 +36,7 @@ test('a frozen process loses its node, and passes requests on when it wakes up',
   await verify(pool, [load]);
 });
 
-test('a process that cannot reach the Redis of its node makes way for another', async (t) => {
+test('a process that cannot reach the Redis of its node hands it over to another', async (t) => {
   const pool = await poolOf(t, 3);
   const [redis = assert.fail()] = pool.servers;
   await redis.call('ACL', 'SETUSER', 'older', 'on', 'nopass', '~*', '+@all');

@@ -19,7 +19,7 @@ import { feedOf, poolOf } from './pool.js';
 const ORIGIN = 'https://shop.example';
 const JSON_BODY = { 'content-type': 'application/json' };
 
-test('a process without a node keeps to tokens and their limits, and has metrics', async (t) => {
+test('a process without a node enforces tokens and their limits, and has metrics', async (t) => {
   const pool = await poolOf(t, 1);
   const settings = { PAXMESH_TOKENS: 'app:read:secret', PAXMESH_QUOTA_PER_MINUTE: '2', PAXMESH_CONNECTIONS_MAX: '20' };
   await pool.start(1, settings);

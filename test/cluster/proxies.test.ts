@@ -120,7 +120,7 @@ for (const [what, startProxy] of [
   ['HAProxy that normalizes paths', startHaproxy],
   ['a proxy that refuses escaped slashes', startRefusing],
 ] as const) {
-  test(`behind ${what} every name is one thing`, async () => {
+  test(`behind ${what} every name refers to exactly one resource`, async () => {
     const url = await startProxy();
     const client = new Paxmesh({ urls: url });
     for (const name of NAMES) await client.kv.put(name, `${what}: ${name}`);

@@ -38,7 +38,7 @@ test('received entries close instances in order, up to the first gap', () => {
   assert.equal(messageTo('b', 'ask', out).open, 2);
 });
 
-test('of two peers that send the same entries only the first is asked for more, until it falls silent', () => {
+test('of two peers that send the same entries only the first is asked for more, until it stops responding', () => {
   const node = new ReplicaHarness();
   const asked = (out: Effects) => out.after.map(({ to }) => to);
   assert.deepEqual(asked(node.deliver('b', { type: 'teach', open: 9, entries: [x] })), ['b']);
@@ -59,7 +59,7 @@ test('a peer whose log differs is not believed to be ahead, whether it has a vot
   }
 });
 
-test('a false claim stops proposals for a limited time, and the same peer cannot repeat it at once', () => {
+test('a false claim stops proposals for a limited time, and the same peer cannot repeat it immediately', () => {
   const node = new ReplicaHarness();
   node.deliver('b', { type: 'ask', open: 1_000_000 });
   assert.deepEqual(node.propose('x').ended, [{ type: 'refused', id: 'x', reason: 'catching-up' }]);

@@ -16,7 +16,7 @@ test('the log continues after the checkpoint, with its members and its checksum'
   assert.deepEqual(out.chosen, []);
 });
 
-test('a node that knows of no longer log asks all peers for what follows the checkpoint', () => {
+test('a node that knows of no longer log than its own asks all peers for the entries after the checkpoint', () => {
   const out = new ReplicaHarness().step(CHECKPOINT);
   assert.deepEqual(
     out.after,
@@ -45,7 +45,7 @@ test('phase one starts again, because the members may have changed on the way', 
   assert.ok([...out.now, ...out.after].every(({ message }) => message.type !== 'accept'));
 });
 
-test('a value under way is reported as preempted', () => {
+test('a value in flight is reported as preempted', () => {
   const node = new ReplicaHarness();
   node.proposePrepared('mine');
   const { ended } = node.step(CHECKPOINT);

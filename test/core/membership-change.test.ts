@@ -52,7 +52,7 @@ function* changes({ members }: Membership, basis = { gid: 'g', expects: VERSION 
 
 const voterIds = (membership: Membership) => votersOf(membership).map(({ id }) => id);
 
-test('a legal change touches one vote at most, and any quorum before it meets any quorum after it', () => {
+test('a legal change touches one vote at most, and any quorum before it overlaps any quorum after it', () => {
   let legal = 0;
   for (const before of clusters()) {
     for (const change of changes(before)) {

@@ -87,7 +87,7 @@ test('no peer sees a ballot before it is on the disk of its owner', () => {
   assert.deepEqual(types(out.after), ['prepare', 'prepare', 'promised']);
 });
 
-test('a new ballot is above the own promise and above every promise that has rejected the last one', () => {
+test("a new ballot is above the node's own promise and above every promise that has rejected the last one", () => {
   const proposer = new ReplicaHarness({ promised: ballot(4, 'b') });
   const first = messageTo('b', 'prepare', proposer.propose('x')).ballot;
   assert.deepEqual(first, ballot(5, 'a'));
@@ -199,7 +199,7 @@ test("the proposer's own vote counts only when it is on disk", () => {
   assert.equal(proposer.flush(out).chosen.length, 1);
 });
 
-test('the votes of two peers are a quorum even if the own disk is slower', () => {
+test('the votes of two peers are a quorum even if the local disk is slower', () => {
   const proposer = new ReplicaHarness();
   const at = messageTo('b', 'accept', proposer.proposePrepared('x')).ballot;
   proposer.deliver('b', accepted(at));

@@ -15,7 +15,7 @@ function reject(node: ReplicaHarness, out: Effects, by: readonly NodeId[]): void
   for (const from of by) node.deliver(from, { type: 'rejected', instance, ballot, promised });
 }
 
-test('an unanswered message is repeated unchanged, after twice as long each time', () => {
+test('an unanswered message is repeated unchanged, with exponential backoff', () => {
   const node = new ReplicaHarness();
   const first = messageTo('b', 'accept', node.proposePrepared('x'));
   const waits: number[] = [];

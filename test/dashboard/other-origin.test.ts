@@ -12,7 +12,7 @@ import { openBrowser, openTab } from './browser.js';
 
 const CLIENT = join(import.meta.dirname, '../../packages/client/src');
 
-test('a page that no node knows is told the setting that lets it in', async () => {
+test('a page from an unknown origin is told which setting allows it', async () => {
   const shop = createServer(async ({ url = '' }, answer) => {
     if (!url.endsWith('.js')) return answer.setHeader('content-type', 'text/html').end('<title>shop</title>');
     return answer.setHeader('content-type', 'text/javascript').end(await readFile(join(CLIENT, url)));

@@ -50,7 +50,7 @@ describe('the State page', () => {
     await close();
   });
 
-  it('a key can be changed without a mouse, and keeps the time after which it ends', async () => {
+  it('a key can be changed without a mouse, and keeps its time to live', async () => {
     await put('kv/code/ada?ttlMs=600000', 4711);
     const { page, close } = await openTab(served.browser, `${served.node.url}/#state/keys/code%2F`);
     await page.getByRole('link', { name: /^ada ends in \d+ min 4711$/ }).press('Enter');

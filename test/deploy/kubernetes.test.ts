@@ -25,7 +25,7 @@ const manifests = parseAllDocuments(texts.join('---\n')).map((document) => {
   return document.toJS() as Manifest;
 });
 
-test('the manifests have only members that Kubernetes knows, with values of the right type', () => {
+test('the manifests have only fields that Kubernetes knows, with values of the right type', () => {
   const program = manifests.map((manifest, index) => {
     const group = manifest.apiVersion.includes('/') ? manifest.apiVersion : `core/${manifest.apiVersion}`;
     const type = `import('kubernetes-types/${group}').${manifest.kind}`;

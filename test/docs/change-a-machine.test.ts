@@ -14,7 +14,7 @@ const pageOf = (name: string) => readFileSync(new URL(`docs/${name}.md`, import.
 const blockOf = (page: string, kind: string) =>
   new RegExp(`^\`\`\`${kind}\\n([^]*?)\\n\`\`\`$`, 'm').exec(page)?.[1] ?? '';
 
-test('a machine is changed, rolled back and changed for good, as the page shows', async (context) => {
+test('a machine is changed, rolled back and changed permanently, as the page shows', async (context) => {
   const page = pageOf('change-a-machine');
   const cluster = await Cluster.make();
   const shell = new Shell({ cwd: cluster.directory, env: cleanEnvironment() });

@@ -16,7 +16,7 @@ import { runPage } from './run-page.js';
 
 const MAILS = 20;
 
-test('the programs of docs/consumers.md compile strictly and print what it shows, and its mailer outlasts an outage', (t) =>
+test('the programs of docs/consumers.md compile strictly and print what it shows, and its mailer survives an outage', (t) =>
   runPage('docs/consumers.md', {
     hasPrograms: true,
     afterwards: async ({ cwd, env }) => {

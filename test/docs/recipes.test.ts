@@ -119,7 +119,7 @@ describe('the recipes', { concurrency: true }, () => {
     }
   }
 
-  test('the archive has every entry of the audit log once, also after a restart', async () => {
+  test('the archive has every entry of the audit log once, even after a restart', async () => {
     const archive = await Programs.of('audit-archive');
     const archived = async (): Promise<string[]> => {
       const { gid } = await paxmesh.members();
@@ -172,7 +172,7 @@ describe('the recipes', { concurrency: true }, () => {
     await assert.rejects(run, { code: 1, stderr: /^entries may be missing: .* from instance 7 up to 9\n[^\n]+\n$/ });
   });
 
-  test('the rows of an outbox are published once and in order, also when the publisher dies', async () => {
+  test('the rows of an outbox are published once and in order, even when the publisher dies', async () => {
     const published: string[] = [];
     const watch = async () => {
       for await (const change of paxmesh.kv.watch<string>('events/', { signal: stop.signal })) {

@@ -136,7 +136,7 @@ test('the connection of a WebSocket with a malformed address is closed', async (
   await once(client, 'close');
 });
 
-test('a visitor who asks for upgrades again and again leaves nothing at a connection', async () => {
+test('repeated upgrade requests leak nothing on a connection', async () => {
   const sockets = new Set<Socket>();
   const { url } = await open(({ socket }, response) => {
     sockets.add(socket);

@@ -84,7 +84,7 @@ test('a repeated request gets the first answer, or is told that this one was too
   assert.deepEqual([lost.status, code, outcome, instanceId], [410, 'result-not-kept', 'committed', json.instanceId]);
 });
 
-test('a refusal is final for its key, and a new key is a new try', async () => {
+test('a refusal is final for its key, and a new key is a new attempt', async () => {
   const call = await node();
   const lock = (owner: string, key: string) => {
     return call('PUT', '/locks/printer', { owner, ttlMs: 60_000 }, { 'idempotency-key': key });

@@ -10,7 +10,7 @@ import { paxmesh } from 'paxmesh';
 import { Incidents } from '../../plugins/incidents.js';
 import type { ReadyCheck } from '../../src/engine/views.js';
 
-test('what is wrong with a node is one line in its log, however many groups it affects and however often it returns', () => {
+test("a node's problem is logged once, however many groups it affects and however often it recurs", () => {
   const lines: string[] = [];
   const logAt = (level: string) => (_: unknown, text: string) => void lines.push(`${level} ${text}`);
   const incidents = new Incidents({ info: logAt('info'), warn: logAt('warn'), error: logAt('error') } as never);

@@ -34,7 +34,7 @@ test('cluster has the rights of the app, and its address', async () => {
   );
 });
 
-test('calls to the own node share no objects with the state, and are checked like any other', async () => {
+test('calls to the local node share no objects with the state, and are checked like any other', async () => {
   const state = { list: [1] };
   await using node = await createTestNode({
     machines: [{ name: 'mine', apply: () => ({ result: state }), query: () => state }],
@@ -53,7 +53,7 @@ test('calls to the own node share no objects with the state, and are checked lik
   await assert.rejects(mine.read('?'.repeat(70_000)), { code: 'value-too-large' });
 });
 
-test('the own node gets arguments as JSON would bring them', async () => {
+test('the local node gets arguments as if they had been sent as JSON', async () => {
   await using node = await createTestNode({
     machines: [{ name: 'echo', apply: () => ({ result: null }), query: (query) => [typeof query, query] }],
   });

@@ -34,7 +34,7 @@ test('1,000 empty headers give no rights', async () => {
   assert.equal(await ask('PUT', '/kv/owner', 'thief'), 401);
 });
 
-test('no request hides behind one to /mesh, which everybody can send', async () => {
+test('a request cannot be smuggled behind an unauthenticated one to /mesh', async () => {
   const { port, node } = await start({ http: false, insecure: true });
   const { kv } = node;
   const hidden = 'PUT /paxmesh/v1/groups/main/kv/owner HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nthief';

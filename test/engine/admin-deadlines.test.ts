@@ -21,7 +21,7 @@ const ORDERS: readonly (readonly [
 ];
 
 for (const [what, order] of ORDERS) {
-  test(`${what}: one order waits as long as it says, another as long as the node does`, async () => {
+  test(`${what}: a request uses its own timeout, or else the node's default`, async () => {
     const cluster = await Cluster.start();
     const [other = '', successor = ''] = cluster.others;
     cluster.isLost = ({ from, to }) => from === other || to === other;

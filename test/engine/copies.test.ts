@@ -66,7 +66,7 @@ test('a node keeps its copy until a voter that lags has learned the values', asy
   await mustKeepUntilHealed(cluster, first, () => cluster.reconnect('b'));
 });
 
-test('values that a voter has not written yet are no copy', async () => {
+test('values that a voter has not written yet do not count as a copy', async () => {
   const cluster = await Cluster.start();
   const release = cluster.hangDisk('b');
   const first = await post(cluster);
@@ -304,7 +304,7 @@ test('the members are rarely asked while a removal waits for a member that is do
   assert.ok(requests.length < 50, `${requests.length} requests`);
 });
 
-test('a store is sound after it has deleted its copy of a group that has moved', async () => {
+test('a store is intact after it has deleted its copy of a group that has moved', async () => {
   const cluster = await Cluster.start({ leaseMs: 1000 });
   await cluster.result(cluster.node('a').groups.add('acme', { members: ['a', 'b'], timeoutMs: 5000 }));
   await post(cluster, { group: 'acme', count: 3 });

@@ -102,7 +102,7 @@ test('a node halts when a majority agrees on another state, whatever the other n
   assert.equal(node.isHalted, true);
 });
 
-test('a node whose state a majority shares names the one that differs, and goes on', () => {
+test('a node whose state a majority shares names the one that differs, and keeps running', () => {
   const node = new Compared();
   node.hears('b', 1);
   node.hears('c', 2);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Cluster } from '../sim/cluster.js';
 import { count, counter } from '../sim/counter.js';
 
-test('a node whose store fails while it replaces a damaged entry knows the sound entries behind it', async () => {
+test('a node whose store fails while it replaces a damaged entry knows the intact entries after it', async () => {
   const cluster = await Cluster.start({ machines: () => [counter()] });
   const { master, others } = cluster;
   const [damaged = ''] = others;

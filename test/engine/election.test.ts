@@ -108,7 +108,7 @@ async function longestGapMs(fail: (cluster: Cluster, master: NodeId) => void): P
   return longest;
 }
 
-test('writes go on within 20 ms when the master is killed, and within 250 ms when it freezes', async () => {
+test('writes resume within 20 ms when the master is killed, and within 250 ms when it freezes', async () => {
   const killed = await longestGapMs((cluster, master) => cluster.kill(master));
   assert.ok(killed <= 20, `${killed} ms`);
   const frozen = await longestGapMs((cluster, master) => cluster.mute(master));

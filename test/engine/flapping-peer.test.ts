@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { loneNode } from './single-node.js';
 
-test('a peer that comes and goes all the time is worth one warning, and a restarted one is not', async () => {
+test('a flapping peer causes one warning, and a restarted one causes none', async () => {
   const warnings: unknown[] = [];
   const { node, hear } = await loneNode({
     trace: ({ name, fields }) => void (name === 'peer-flaps' && warnings.push(fields['peer'])),

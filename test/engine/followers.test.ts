@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WorkBudget } from '../../src/engine/loop/work-budget.js';
 
-test('requests and loops go before thousands of followers, which still continue', () => {
+test('requests and loops take priority over thousands of followers, which still make progress', () => {
   const deferred: (() => void)[] = [];
   const budget = new WorkBudget({ now: () => 0, defer: (work) => void deferred.push(work) });
   const order: string[] = [];

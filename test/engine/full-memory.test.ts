@@ -9,7 +9,7 @@ const json = (machine: string, command: object) => {
 };
 const put = (key: number | string, length = 900) => json('kv', { op: 'put', key: `${key}`, value: 'x'.repeat(length) });
 
-test('a full state refuses what adds to it, takes everything else, and is open again after deletes', async () => {
+test('a full state refuses commands that grow it, accepts all others, and accepts everything again after deletes', async () => {
   const { node } = await loneNode({ memory: { stateBytesMax: 20_000 } });
   const group = node.group('main') ?? assert.fail('the group is missing');
   const { proposals } = group;
@@ -108,7 +108,7 @@ test('idempotency keys leave memory for the rest of the state', async () => {
   node.close();
 });
 
-test('the member with the least memory counts, also while it is down and after the others were restarted', async () => {
+test('the member with the least memory counts, even while it is down and after the others were restarted', async () => {
   const cluster = await Cluster.start({ stateBytesMax: { a: 1e6, b: 1e6, c: 20_000 } });
   const [first = '', second = ''] = ['a', 'b'];
   let keys = 0;

@@ -84,7 +84,7 @@ test('the group’s time never advances more than true time, whichever nodes pro
   );
 });
 
-test('a proposer whose clock is 5 % fast does not end a time to live early', () => {
+test('a proposer whose clock is 5% fast does not expire a key early', () => {
   const nodes = new Nodes([1.05, 1, 1]);
   // Node 1 proposes a key that lives for a minute.
   nodes.propose(1, [0, 2]);

@@ -47,7 +47,7 @@ test('a subscriber of a group that is still loading is told to try again', async
   assert.equal(commits.length, 1);
 });
 
-test('a read of a group that is still loading does not take its instances for missing', async (context) => {
+test('a read of a group that is still loading does not report its instances as missing', async (context) => {
   const { group, finish } = await halfLoadedGroup(context);
   await assert.rejects(group.log.page(0, 10, { waitMs: WAIT_MS }), NOT_YET);
   await assert.rejects(group.log.page(0, 10), NOT_YET);

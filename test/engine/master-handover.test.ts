@@ -72,7 +72,7 @@ test('a master that does not answer is removed without a hand-over', async () =>
   assert.equal(cluster.group(other).master.view().node, master, 'whose lease it still is: nobody else may end it');
 });
 
-test('a dead master is removed at once, and its lease runs out', async () => {
+test('a dead master is removed immediately, and its lease runs out', async () => {
   const cluster = await Cluster.start();
   const { master, others } = cluster;
   const [other = ''] = others;
@@ -110,7 +110,7 @@ test('a replaced master hands the lease to its replacement, which then removes i
   assert.deepEqual(holders(cluster, [...others, master, 'z']), ['z']);
 });
 
-test('a replaced master that cannot hand the lease over is removed all the same', async () => {
+test('a replaced master that cannot hand the lease over is removed anyway', async () => {
   const cluster = await Cluster.start();
   const { master, others } = cluster;
   const [other = ''] = others;

@@ -18,7 +18,7 @@ const PAUSE_MS_MAX = 2 * LEASE_MS;
 
 const keyOf = (number: number) => `write/${number}`;
 
-test('a cluster whose machines are all renewed every day writes for a month, and keeps every write', async () => {
+test('a cluster whose machines are all replaced every day writes for a month, and keeps every write', async () => {
   const random = new Random(7);
   const cluster = await Cluster.start({ leaseMs: LEASE_MS, goneMs: GONE_MS });
   const machines: NodeId[] = ['a', 'b', 'c'];

@@ -73,7 +73,7 @@ test('a node whose log has lost its end can be recovered, and takes new groups a
   assert.deepEqual(problems(cluster), []);
 });
 
-test('a node with a damaged entry is not ready, and says at once that a backup helps', async () => {
+test('a node with a damaged entry is not ready, and says immediately that a backup helps', async () => {
   const cluster = await started(20);
   cluster.kill('a');
   await cluster.damageRecord('a', 5);

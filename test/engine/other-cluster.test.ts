@@ -35,7 +35,7 @@ test('a node of another cluster is disconnected as soon as it reports its cluste
   assert.deepEqual(parted, ['x']);
 });
 
-test('a node that replays the log from before a restore does not take its peers for another cluster', () => {
+test('a node that replays the log from before a restore does not mistake its peers for another cluster', () => {
   const group = new TestGroup();
   const { applier, progress } = group.components;
   const members = ['a', 'b'].map((id) => ({ id, url: `http://${id}`, role: 'voter', store: id }));

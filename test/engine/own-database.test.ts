@@ -93,7 +93,7 @@ class World {
   }
 }
 
-test('after a crash, only commands that the database lacks are applied, and a lost answer is not made up', async () => {
+test('after a crash, only commands that the database lacks are applied, and a lost answer is not invented', async () => {
   const world = await World.start();
   const { cluster } = world;
   const repeat = (id: string, text = 'one') => cluster.result(cluster.group(id).proposals.submit(say(text, text)));

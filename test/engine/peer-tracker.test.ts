@@ -30,7 +30,7 @@ test('a node that may have lost a vote does not count for its own quorum', () =>
   assert.equal(tracker.hasQuorum(), false);
 });
 
-test('a node that may have lost a vote does not advise to wipe the last stores', () => {
+test('a node that may have lost a vote does not advise wiping the last stores', () => {
   const tracker = trackerOf(['a', 'b', 'c'], ['b', 'c']);
   tracker.lostVote = 'the end of the log is missing';
   assert.equal(

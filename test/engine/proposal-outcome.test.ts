@@ -23,7 +23,7 @@ test('a node that lags behind does not deny what was applied elsewhere', async (
   assert.deepEqual([outcome.state, outcome.result], ['applied', 1]);
 });
 
-test('a key that is not known yet has the outcome unknown, and cancelling it settles that for good', async () => {
+test('a key that is not known yet has the outcome unknown, and cancelling it settles that permanently', async () => {
   const cluster = await Cluster.start({ machines: () => [counter()] });
   const { master, others } = cluster;
   const [other = ''] = others;
@@ -69,7 +69,7 @@ test('cancelling a key whose command was applied returns its result', async () =
   assert.deepEqual(await cluster.result(proposals.cancel('k')), { state: 'applied', instanceId, index, result: 1 });
 });
 
-test('callers that wait for a group when a machine halts it learn at once that the outcome is unknown, and why', async () => {
+test('callers that wait for a group when a machine halts it learn immediately that the outcome is unknown, and why', async () => {
   const machines = new Map(['a', 'b', 'c'].map((id) => [id, counter()]));
   const cluster = await Cluster.start({ machines: (node) => [machines.get(node) ?? counter()] });
   for (const node of [cluster.master, cluster.others[0] ?? '']) {
@@ -87,7 +87,7 @@ test('callers that wait for a group when a machine halts it learn at once that t
   }
 });
 
-test('a proposal under way is not answered from the state of a group that has halted', async (context) => {
+test('a pending proposal is not answered from the state of a group that has halted', async (context) => {
   const store = new SegmentStore(new MemoryDisk());
   const { node } = await loneNode({ store, machines: [counter()] });
   context.after(() => node.close());

@@ -72,7 +72,7 @@ test('an idle cluster switches within a lease after the pause', async () => {
   assert.equal(view('a').used, 2);
 });
 
-test('a node that goes back calls off the switch, and the pause begins again when it returns', async () => {
+test('a node that is rolled back cancels the switch, and the pause begins again when it returns', async () => {
   const { cluster, deploy, used } = await servers();
   await deploy('abc', 2);
   await cluster.run(VERSION_PAUSE_MS - 10_000);
@@ -85,7 +85,7 @@ test('a node that goes back calls off the switch, and the pause begins again whe
   assert.equal(await used(), 2);
 });
 
-test('old nodes that bring the majority back call off a switch that is overdue', async () => {
+test('old nodes that bring the majority back cancel a switch that is overdue', async () => {
   const { cluster, deploy, restart, used } = await servers();
   await deploy('abc', 2);
   for (const id of 'bc') cluster.kill(id);
@@ -205,7 +205,7 @@ test('a group on upgraded servers, even a new one, waits for the other servers a
   assert.equal(await protocolOf('acme'), 2);
 });
 
-test("no write of an upgrade takes longer than one at the master's death", async () => {
+test('no write during an upgrade takes longer than one during a master failover', async () => {
   const slowestWrite = async (release: number) => {
     const { cluster, restart, write } = await servers({}, { leaseMs: 10_000 });
     let slowest = 0;

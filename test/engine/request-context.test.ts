@@ -113,7 +113,7 @@ test('a request to release the lease is carried out even if its node can no long
   assert.notEqual((await cluster.result(master.release())).version, version);
 });
 
-test('a late copy of a transfer to the present master does not move the lease back', async () => {
+test('a late copy of a transfer to the current master does not move the lease back', async () => {
   const cluster = await Cluster.start();
   const {
     master: first,

@@ -60,7 +60,7 @@ describe('the record of rounds', () => {
     assert.deepEqual(Object.fromEntries(milliseconds), { queue: 2, sync: 4, vote: 0, apply: 6 });
   });
 
-  it('counts the time of a value from its arrival, also when another one was chosen first', () => {
+  it('counts the time of a value from its arrival, even when another one was chosen first', () => {
     const { rounds, agree } = recorder();
     agree(1, 'mine', 'theirs');
     agree(2, 'mine');

@@ -31,7 +31,7 @@ function copiesOf({ sent }: Cluster, type: 'accept' | 'promised'): readonly stri
   });
 }
 
-test('a value is not sent again while it is still on its way', async () => {
+test('a value is not sent again while it is still in flight', async () => {
   const cluster = await withSlowLink(5000);
   await cluster.result(submit(cluster, 'a'));
   assert.equal(copiesOf(cluster, 'accept').length, 1);

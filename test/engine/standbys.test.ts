@@ -21,7 +21,7 @@ async function untilRoles(cluster: Cluster, id: NodeId, roles: string): Promise<
 
 const write = (cluster: Cluster, id: NodeId) => cluster.result(cluster.group(id).proposals.submit(VALUE));
 
-test('a node that joins three stands by, and replaces a voter that is gone; that one then stands by', async () => {
+test('a node that joins three voters becomes a standby, and swaps roles with a voter that is gone', async () => {
   const cluster = await start('a', 'b', 'c');
   await cluster.join('d', true);
   await untilRoles(cluster, 'a', 'a voter, b voter, c voter, d standby');
@@ -46,7 +46,7 @@ test('a standby takes the place of a voter that is connected, but whose disk doe
   await cluster.until('it knows that', () => rolesAt(cluster, broken).includes(`${broken} standby`));
 });
 
-test('three servers are renewed one by one, without a command', async () => {
+test('three servers are replaced one by one, without a command', async () => {
   const cluster = await start('a', 'b', 'c');
   const renewals = [
     ['a', 'd'],
@@ -62,7 +62,7 @@ test('three servers are renewed one by one, without a command', async () => {
   await write(cluster, 'f');
 });
 
-test('three servers that are told to stop hand their slots to three that stand by', async () => {
+test('three servers that are told to stop hand their slots to three standbys', async () => {
   const cluster = await start('a', 'b', 'c');
   for (const id of ['d', 'e', 'f']) await cluster.join(id, true);
   await cluster.until('all stand by', () => rolesAt(cluster, 'a').split('standby').length === 4);
@@ -175,7 +175,7 @@ test('new servers with the names of the first ones join the cluster that lives o
   );
 });
 
-test('a node that has handed over its slot stands by after its restart, whatever its settings say', async () => {
+test('a node that has handed over its slot is a standby after its restart, whatever its settings say', async () => {
   const cluster = await start('a', 'b', 'c');
   await cluster.join('d', true);
   await untilRoles(cluster, 'b', 'a voter, b voter, c voter, d standby');
@@ -188,7 +188,7 @@ test('a node that has handed over its slot stands by after its restart, whatever
   await untilRoles(cluster, 'a', 'a voter, c voter, d voter, b standby');
 });
 
-test('a node that is told to stop stays a voter if no other node stands by', async () => {
+test('a node that is told to stop stays a voter if there is no standby', async () => {
   const cluster = await start('a', 'b', 'c');
   const before = cluster.group('a').log.lastChosen;
   assert.equal(await cluster.result(cluster.node('b').leave(3000)), true);
@@ -226,7 +226,7 @@ test('a voter that has lost its disk votes again when the others have agreed', a
   await write(cluster, 'c');
 });
 
-test('with another number of voters, standbys take the new slots, and the last voters stand by again', async () => {
+test('with another number of voters, standbys take the new slots, and the last voters become standbys again', async () => {
   const cluster = await start('a', 'b', 'c');
   for (const id of ['d', 'e']) await cluster.join(id, true);
   await untilRoles(cluster, 'a', 'a voter, b voter, c voter, d standby, e standby');

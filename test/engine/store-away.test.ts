@@ -61,7 +61,7 @@ test('a command gets its outcome even if the one before it in the same call gets
   assert.deepEqual(results, ['unknown', 2, 'unknown']);
 });
 
-test('a restarted node does not take the outcome for its former process for that of a new command', async () => {
+test('a restarted node does not mistake an outcome meant for its former process for that of a new command', async () => {
   const cluster = await Cluster.start({ machines: () => [counter()] });
   const { master, others } = cluster;
   const [id = '', third = ''] = others;

@@ -34,7 +34,7 @@ async function settle(): Promise<void> {
   for (let count = 0; count < 50; count++) await turn();
 }
 
-test('a writer waits for a slow reader, who gets everything', async () => {
+test('a writer waits for a slow reader, which gets everything', async () => {
   const { near, far } = await connect();
   near.end(DATA);
   await settle();

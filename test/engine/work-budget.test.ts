@@ -7,7 +7,7 @@ const append = (client: string, number: number) => {
   return { machine: 'log', encoding: 'utf8', bytes: Buffer.from('x'), idempotencyKey: `${client}/${number}` } as const;
 };
 
-test('a call does not wait behind thousands of another client, on any node', async () => {
+test('a call does not wait behind thousands of calls from another client, on any node', async () => {
   const cluster = await Cluster.start();
   for (const id of [cluster.master, cluster.others[0] as string]) {
     const { proposals } = cluster.group(id);

@@ -12,7 +12,7 @@ test('no order of messages and no failed disk makes two nodes disagree', () => {
   assert.ok(states > 10_000, `only ${states} states were reached`);
 });
 
-test('a known mistake is shown by a shortest history', async () => {
+test('a known bug is reported with a shortest history', async () => {
   const { history } = await exploreWith('a promise does not report the vote', SETTINGS['two rivals']);
   assert.equal(history?.length, 15);
   assert.equal(history.at(-1), 'instance 0 is closed with x and with y');

@@ -15,7 +15,7 @@ function differences(speed: number, delayMs: (sentAt: number) => number): readon
   return seen;
 }
 
-test('a clock that is 10 % too fast or too slow is found, although pings take different times', () => {
+test('a clock that is 10% too fast or too slow is detected, although pings take different times', () => {
   const random = new Random(1);
   for (const speed of [0.9, 1.1]) {
     const last = differences(speed, () => random.between(1, 100)).at(-1) ?? 0;

@@ -83,7 +83,7 @@ describe('the mesh', () => {
     assert.equal(a.heard.linked.get('b')?.store, 'another store');
   });
 
-  test('a node that sends much as soon as it is linked keeps the link', async () => {
+  test('a node that sends a lot of data as soon as it is linked keeps the link', async () => {
     const batch = new Uint8Array(200_000);
     const greet = ({ name }: TraceEvent): void => {
       if (name !== 'mesh-up') return;
@@ -249,7 +249,7 @@ describe('the mesh', () => {
     ['abc', [1, 0, 2]],
     ['abcde', [1, 0, 4, 2, 3]],
   ] as const) {
-    test(`members that have got each other's addresses find each other: ${addressIndexes}`, async () => {
+    test(`members that have swapped addresses find each other: ${addressIndexes}`, async () => {
       const urls = await Promise.all([...ids].map(async () => `http://127.0.0.1:${await freePort()}`));
       const nodes = await Promise.all(
         [...ids].map((id, index) => {
@@ -274,7 +274,7 @@ describe('the mesh', () => {
     assert.deepEqual([...a.heard.events, ...x.heard.events], []);
   });
 
-  test('a disconnected node that is no member is not dialled', async () => {
+  test('a disconnected node that is not a member is not dialled', async () => {
     const [a, b] = [await start('a'), await start('b')];
     b.transport.setPeers([a.address]);
     await linked(a, b);

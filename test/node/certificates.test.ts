@@ -11,7 +11,7 @@ import { scratchDirectory } from '../scratch.js';
 const directory = scratchDirectory();
 const paths = { cert: join(directory, 'cert.pem'), key: join(directory, 'key.pem'), ca: null };
 
-test('renewed files are used when certificate and key fit together, and until then the old ones', () => {
+test('renewed files are used once the certificate and key match, and the old ones until then', () => {
   writeFileSync(paths.cert, NODE_CERTIFICATE);
   writeFileSync(paths.key, NODE_KEY);
   const events: TraceEvent[] = [];

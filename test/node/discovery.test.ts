@@ -92,7 +92,7 @@ test('a seed that is down is asked again, and the reason is logged once', async 
   assert.deepEqual(asker.invited, [`a=${gone.url}`]);
 });
 
-test('a seed that is this node itself, or is no node, is not invited', async () => {
+test('a seed that is this node itself, or is not a node, is not invited', async () => {
   const me = await answering(() => 'me');
   const stranger = await answering(() => null);
   const odd = await answering(() => 'Not An Id');

@@ -14,7 +14,7 @@ const CORE = join(import.meta.dirname, '..', '..', 'lib', 'core', 'index.js');
 const machine = (apply: string): string => `import { InvariantBroken } from '${CORE}';
 export const broken = { name: 'broken', apply: () => ${apply} };`;
 
-test('a node that finds a broken invariant while it starts ends with 70, so that it is not started again', async () => {
+test('a node that finds a broken invariant while it starts exits with 70, so that it is not started again', async () => {
   const directory = scratchDirectory();
   const machines = join(directory, 'machines.mjs');
   writeFileSync(machines, machine('({ result: null })'));
@@ -42,7 +42,7 @@ test('a node that finds a broken invariant while it starts ends with 70, so that
   }
 });
 
-test('a removed server that is forced to stop with the last copy of a value ends with 1, and names its group', async () => {
+test('a removed server that is forced to stop with the last copy of a value exits with 1, and names its group', async () => {
   const machines = join(scratchDirectory(), 'machines.mjs');
   const deploy = (name: string) =>
     writeFileSync(machines, `export default () => ({ name: '${name}', apply: () => ({ result: null }) });`);

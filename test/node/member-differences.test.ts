@@ -6,7 +6,7 @@ const member = (id: string, url: string) =>
   ({ id, url, role: 'voter', replaces: null, live: true, lastChosen: null, needsReadmission: false }) as const;
 const view = { gid: 'g', version: 0, voters: 3, members: [member('a', 'http://a:1'), member('b', 'http://b:1')] };
 
-test('equal settings are no difference, and neither are those of a new cluster', () => {
+test('no difference is reported for equal settings or for a new cluster', () => {
   const settings = { node: 'a', urlAdvertised: 'http://a:1', members: [{ id: 'b', url: 'http://b:1' }] };
   assert.deepEqual(memberDifferences(settings, view), []);
   const others = { node: 'a', urlAdvertised: 'http://a:9', members: [{ id: 'x', url: 'http://x:1' }] };

@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { test } from 'node:test';
 import { RepeatedWarnings } from '../../src/node/repeated-warnings.js';
 
-test('an outage of a day is a few lines, and the next one is told at once', ({ mock }) => {
+test('a day-long outage logs a few lines, and the next outage is logged immediately', ({ mock }) => {
   let now = 0;
   mock.method(performance, 'now', () => now);
   const written: unknown[] = [];

@@ -56,7 +56,7 @@ describe('connections above the limit', () => {
     assert.equal((await fetch(`${url}/v1/node`)).status, 200);
   });
 
-  it('one token keeps at most half of them busy, so that others can write', async () => {
+  it('one token keeps at most half of the connections busy, so that others can write', async () => {
     await served.app.close();
     const digest = (token: string) => createHash('sha256').update(token).digest();
     served = await serveNode({
@@ -118,7 +118,7 @@ describe('connections above the limit', () => {
     for (const each of await Promise.all(waiting)) assert.equal(each.status, 200);
   });
 
-  it('a connection with more requests than it may have is closed', async () => {
+  it('a connection with more requests than the limit is closed', async () => {
     const socket = connect(Number(new URL(url).port), '127.0.0.1');
     sockets.push(socket);
     socket.on('error', () => undefined);

@@ -29,7 +29,7 @@ describe('the history of a group', () => {
     ['GET', ''],
   ] as const;
 
-  it('every request that names another one is refused with the present one, and changes nothing', async () => {
+  it('every request that names another one is refused with the current one, and changes nothing', async () => {
     for (const [method, path] of REQUESTS) {
       const url = `${G}${path}${path.includes('?') ? '&' : '?'}gid=old`;
       const headers = { 'content-type': 'application/json', 'idempotency-key': 'k' };
@@ -47,7 +47,7 @@ describe('the history of a group', () => {
     assert.ok(served.isUnchanged);
   });
 
-  it('a request that names the present one is served', async () => {
+  it('a request that names the current one is served', async () => {
     const put = await app.inject({ method: 'PUT', url: `${G}/kv?key=a&gid=${served.main.gid}`, payload: '1' });
     assert.deepEqual([put.statusCode, put.headers['paxmesh-gid']], [201, served.main.gid]);
     assert.equal((await app.inject(`${G}?gid=${served.main.gid}`)).statusCode, 200);

@@ -92,7 +92,7 @@ describe('hostile clients', () => {
     await otherRequestsSucceed();
   });
 
-  it('a client that goes on sending gets its answer', async () => {
+  it('a client that keeps sending gets its answer', async () => {
     const answer = await new Promise<{ status: number | undefined; body: string }>((resolve, reject) => {
       const sent = httpRequest(
         { port, host: '127.0.0.1', method: 'POST', path: '/v1/groups/main/proposals' },

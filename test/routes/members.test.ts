@@ -79,7 +79,7 @@ describe('requests about members and master', () => {
     });
   }
 
-  it('a change only takes effect if If-Match names the present membership', async () => {
+  it('a change only takes effect if If-Match names the current membership', async () => {
     const { etag = '' } = (await ask('GET', '/members')).headers;
     const resize = (voters: number, tag: string) => ask('PATCH', '/members', { voters }, { 'if-match': tag });
     await refused(resize(5, '"17"'), 412, 'precondition-failed');

@@ -22,7 +22,7 @@ test('requests with limits of their own are not cut off', () => {
   assert.ok([`POST ${G}/proposals`, `POST ${G}/checkpoints?timeoutMs=9`, `GET ${G}/kv?timeoutMs=9`].every(hasLimit));
 });
 
-test('the time in earlier nodes counts towards the deadline, and the next node is told of it', () => {
+test('the time in earlier nodes counts toward the deadline, and the next node is told of it', () => {
   const raw = requestOf('POST /v1/groups/main/proposals?timeoutMs=1000', { 'paxmesh-elapsed-ms': '1500' });
   const deadline = new PassedDeadline(raw, 5000);
   deadline.passOn();

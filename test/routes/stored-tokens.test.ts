@@ -73,7 +73,7 @@ test('a token for one group sees and changes that group alone', async () => {
   assert.deepEqual((await ask(token, 'GET', '/v1/node')).json().groups, ['acme']);
 });
 
-test('a removed token is refused, and only a token of the settings makes others', async () => {
+test('a removed token is refused, and only a token from the settings can create others', async () => {
   const token = await make({ name: 'deputy', role: 'admin' });
   assert.equal((await ask(token, 'GET', '/v1/groups/main')).statusCode, 200);
   assert.equal((await ask(token, 'POST', '/v1/tokens', { name: 'own', role: 'admin' })).statusCode, 403);

@@ -14,7 +14,7 @@ const BODY_BYTES = 0.6 * BYTES_MAX;
 const CHUNKED = { 'transfer-encoding': 'chunked' };
 const PATH = '/v1/groups/main/proposals';
 
-describe('requests under way', () => {
+describe('requests in flight', () => {
   let served: ServedNode;
   let port: number;
   before(async () => {
@@ -68,7 +68,7 @@ describe('requests under way', () => {
     assert.deepEqual([status, code], [413, 'value-too-large']);
   });
 
-  it('an answer that its client does not receive keeps other large ones back', async () => {
+  it('an answer that its client does not receive delays other large ones', async () => {
     const { instanceId } = (await post(BODY_BYTES)) as unknown as { instanceId: number };
     const path = `/v1/groups/main/instances/${instanceId}`;
     const get = () => {

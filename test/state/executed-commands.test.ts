@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { ExecutedCommands, WINDOW } from '../../src/state/metadata/executed-commands.js';
 
-test('the table agrees with a set inside its window, also when it is saved in between', () => {
+test('the table agrees with a set inside its window, even when it is saved in between', () => {
   const sequence = fc.oneof(fc.nat({ max: 100 }), fc.nat({ max: WINDOW - 1 }));
   fc.assert(
     fc.property(fc.array(fc.record({ sequence, isSaved: fc.boolean() }), { maxLength: 200 }), (steps) => {

@@ -76,7 +76,7 @@ test('random JSON and random bytes never throw, in the machines or when an insta
   );
 });
 
-test('a chosen value that is no batch does not change the membership', () => {
+test('a chosen value that is not a batch does not change the membership', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
       assert.equal(membershipAfter(founding, 0, { id: 'v', bytes: Uint8Array.from([3, 1, ...bytes]) }), founding);

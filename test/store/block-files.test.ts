@@ -101,7 +101,7 @@ class FailingDisk extends FileDisk {
   }
 }
 
-test('a block that could not be written can be written later, and the log goes on', async () => {
+test('a block that could not be written can be written later, and the log keeps working', async () => {
   const disk = new FailingDisk(newDirectory());
   const store = new SegmentStore(disk);
   await store.open();

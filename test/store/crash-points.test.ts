@@ -45,7 +45,7 @@ async function assertHasVote(disk: LossyDisk, group: string, when: string): Prom
   await store.close();
 }
 
-test('a segment whose removal was interrupted is not taken for one with a missing end', async () => {
+test('a segment whose removal was interrupted is not mistaken for one with a missing end', async () => {
   for (let operation = 1; operation <= OPERATIONS; operation++) {
     const disk = new LossyDisk(() => 0.5);
     const restarted = await killed(disk, async (store) => {
@@ -82,7 +82,7 @@ test('an index that was not synced is not trusted', async () => {
 });
 
 // The last flush may be in the memory of the system only. Each opening writes it again, so an interrupted one must not hide it.
-test('what a store returns survives a loss of power, also when the opening before was interrupted', async () => {
+test('data that a store returns survives a power loss, even if the previous open was interrupted', async () => {
   const writes = [0, 1, 2].map((instance) => record(instance, `value ${instance}`));
   /** Returns the instances that are there, or null when the disk stops. */
   const instancesOn = async (disk: LossyDisk, stopAt = Number.POSITIVE_INFINITY): Promise<number[] | null> => {

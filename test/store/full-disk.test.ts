@@ -36,7 +36,7 @@ async function isWhole(store: LogStore, next: number): Promise<void> {
   assert.equal((await store.read('main', 0, next, Number.MAX_SAFE_INTEGER)).length, next);
 }
 
-test('a store opens on a disk that others have filled, and never advises to leave it', async () => {
+test('a store opens on a disk that others have filled, and never advises abandoning it', async () => {
   const disk = new LossyDisk(() => 0);
   disk.capacity = 16 * MEGABYTE;
   const store = storeOn(disk);

@@ -96,7 +96,7 @@ describe('a store that has lost the end of its log does not vote', () => {
     });
   }
 
-  test('nor when the segment that records the loss is deleted, too', async () => {
+  test('a store does not vote even if the segment that records the loss is deleted, too', async () => {
     const directory = await usedStore();
     rmSync(newest(directory));
     const store = await opened(directory);
@@ -107,7 +107,7 @@ describe('a store that has lost the end of its log does not vote', () => {
     assert.equal(await mayVote(`${directory}-killed`), false);
   });
 
-  test('without any segment it is refused, and not taken for a new one', async () => {
+  test('without any segment it is refused, and not mistaken for a new one', async () => {
     const directory = await usedStore();
     for (const file of segments(directory)) rmSync(file);
     await assert.rejects(
@@ -144,7 +144,7 @@ describe('files that are deleted under a running node', () => {
     await store.close();
   });
 
-  test('a second process is refused although the file lock is gone, and the first one makes it again', async () => {
+  test('a second process is refused although the lock file is gone, and the first one recreates it', async () => {
     const directory = newDirectory();
     const store = await opened(directory);
     rmSync(join(directory, 'lock'));

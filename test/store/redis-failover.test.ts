@@ -241,7 +241,7 @@ test('redis: a node notices a failover between two concurrent writes, even if th
   assert.ok((await disk.lock()).some(({ losesWrites }) => losesWrites));
 });
 
-test('redis: a clean stop does not hide a lost write whose answer was still on its way', async (t) => {
+test('redis: a clean stop does not hide a lost write whose answer was still in flight', async (t) => {
   const redis = await replicated(t);
   await (await vote(redis, 0)).close();
   const disk = await redis.lock();

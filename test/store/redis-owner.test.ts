@@ -46,7 +46,7 @@ async function refuses(url: string, options: Partial<StoreOptions>, why: RegExp)
 }
 
 describe('redis: the owner of a store', () => {
-  test('the store of another cluster is refused, and its owner goes on', async () => {
+  test('the store of another cluster is refused, and its owner keeps running', async () => {
     const { url, key } = newCluster();
     const owner = await open(url);
     const others = [
@@ -70,7 +70,7 @@ describe('redis: the owner of a store', () => {
     await refuses(url, {}, /different cluster secret/);
   });
 
-  test('a node takes its store over from an older process, also when it has moved', async () => {
+  test('a node takes its store over from an older process, even when it has moved', async () => {
     const { url } = newCluster();
     const older = await open(url);
     await older.commit(one('main', record(0, 'x')));
@@ -96,7 +96,7 @@ describe('redis: the owner of a store', () => {
     }
   });
 
-  test('nodes of a cluster that share a Redis say so at each start, also in different databases', async () => {
+  test('nodes of a cluster that share a Redis say so at each start, even in different databases', async () => {
     const { name, url } = newCluster();
     const first = await open(url);
     assert.equal(first.warnings.join(), '');
@@ -119,7 +119,7 @@ describe('redis: the owner of a store', () => {
     assert.ok((await redis.keys('*')).every((key) => /^paxmesh:\{test-\d+\/[ab]\}:/.test(key)));
   });
 
-  test('a running server that refuses a command is not to be started', async () => {
+  test('the error for a running server that refuses a command does not advise starting it', async () => {
     const { url, key } = newCluster();
     await redis.set(`${key}store`, 'a string');
     await refuses(url, {}, /WRONGTYPE (?!.*start it).*no other program writes to the keys/);

@@ -131,7 +131,7 @@ describe('a frame that is lost as a whole', () => {
     return store;
   }
 
-  test('a lost frame takes the vote in all groups, because it may have held a promise', async () => {
+  test('a lost frame costs the node its vote in all groups, because it may have held a promise', async () => {
     const { directory, store } = await newStore();
     await store.commit(one('main', record(0, 'zero')));
     await store.commit(one('lost', { type: 'promise', ballot: ballot(1) }));
@@ -177,7 +177,7 @@ describe('a frame that is lost as a whole', () => {
     await next.close();
   });
 
-  test('a frame that was overwritten by another one takes the vote', async () => {
+  test('a frame that was overwritten by another one costs the node its vote', async () => {
     const { directory, store } = await newStore();
     for (let instance = 0; instance < 5; instance++) await store.commit(one('main', record(instance, 'x')));
     await store.close();

@@ -236,7 +236,7 @@ class SlowDisk extends MemoryDisk {
   }
 }
 
-test('nothing changes the bytes of a write that is under way', async () => {
+test('nothing changes the bytes of a write that is in flight', async () => {
   const disk = new SlowDisk();
   const segmentBytes = 1024 * 1024;
   const store = new SegmentStore(disk, { segmentBytes });
@@ -259,7 +259,7 @@ test('nothing changes the bytes of a write that is under way', async () => {
   assert.deepEqual(disk.changed, []);
 });
 
-test('an idle store marks its end, so that damage to the last commit is not taken for a torn write', async () => {
+test('an idle store marks its end, so that damage to the last commit is not mistaken for a torn write', async () => {
   const directory = newDirectory();
   const store = new SegmentStore(new FileDisk(directory));
   await store.open();
@@ -284,7 +284,7 @@ class HeldDisk extends MemoryDisk {
   }
 }
 
-test('a record is found although its segment is given back meanwhile', async () => {
+test('a record is found even if its segment is freed during the read', async () => {
   const disk = new HeldDisk();
   const store = new SegmentStore(disk, { segmentBytes: 4096 });
   await store.open();

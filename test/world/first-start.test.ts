@@ -30,7 +30,7 @@ for (const [index, id] of ['a', 'b', 'c'].entries()) {
   });
 }
 
-test('an app that listens long after it has opened its node is connected at once', async () => {
+test('an app that listens long after it has opened its node is connected immediately', async () => {
   const simulation = new Simulation(1);
   await simulation.run(async () => {
     const cluster = await Cluster.make();

@@ -38,7 +38,7 @@ test('node:http, fetch and ws use the sockets that net.connect and Server.listen
   });
 });
 
-test('an hour passes at once, and the random numbers of a seed are the same again', async () => {
+test('a simulated hour passes instantly, and a seed always gives the same random numbers', async () => {
   const draw = (): Promise<unknown> =>
     new Simulation(7).run(async () => {
       const before = Date.now();

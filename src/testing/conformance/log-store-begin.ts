@@ -34,7 +34,7 @@ export function beginSuite(test: RegisterTest, world: StoreWorld): void {
     assert.equal(loaded.variables.get('forgotten'), '{"before":4}');
   });
 
-  test('if a trim and a commit write the same variable at once, the later call wins', async () => {
+  test('if a trim and a commit write the same variable concurrently, the later call wins', async () => {
     const medium = await logOfTen(world);
     const store = await world.opened(medium);
     const variable = (name: string, by: string) => ({ type: 'variable', name, json: `"${by}"` }) as const;

@@ -50,7 +50,7 @@ export function blockSuite(test: RegisterTest, world: StoreWorld): void {
     ]);
   });
 
-  test('a block that is written again is replaced, also by a shorter one', async () => {
+  test('a block that is written again is replaced, even by a shorter one', async () => {
     const medium = await world.medium();
     const store = await world.opened(medium);
     await store.putBlock('main', 'c', 0, bytesOf('the first and longer one'));

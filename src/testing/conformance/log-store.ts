@@ -91,7 +91,7 @@ export function logStoreSuite(register: RegisterTest, newMedium: () => Promise<M
     assert.deepEqual(other.damage, []);
   });
 
-  test('random commits, trims and checkpoints are there after each restart, as a model says', async () => {
+  test('random commits, trims and checkpoints match a model after each restart', async () => {
     const medium = await freshMedium();
     const run = new CommitRun(new Workload(5));
     for (let life = 0; life < 4; life++) assert.equal(await run.go(medium.store(), 60), null);

@@ -92,7 +92,7 @@ export function transportSuite(register: RegisterTest, newWorld: () => Promise<T
     return { a, b };
   }
 
-  test('every two of three nodes are linked once, and learn the id and the store of the other', async () => {
+  test('each pair of three nodes is linked once, and each side learns the id and store of the other', async () => {
     const nodes = [await start('a'), await start('b'), await start('c')];
     for (const node of nodes) node.transport.setPeers(nodes.map(({ address }) => address));
     await world.until('all are linked', () => nodes.every(({ heard }) => heard.linked.size === 2));
@@ -180,7 +180,7 @@ export function transportSuite(register: RegisterTest, newWorld: () => Promise<T
     assert.deepEqual(a.heard.events, ['connected b', 'disconnected b', 'connected b']);
   });
 
-  test('a node that it was not given can link to it', async () => {
+  test('a node that is not in its peer list can link to it', async () => {
     const [a, stranger] = [await start('a'), await start('z')];
     stranger.transport.setPeers([a.address]);
     await world.until('both know', () => a.heard.linked.has('z') && stranger.heard.linked.has('a'));

@@ -15,7 +15,7 @@ const STEADY = {
 const twoHours = (at: (minute: number) => Partial<Sample>): Sample[] =>
   Array.from({ length: 120 }, (_, minute) => ({ minute, ...STEADY, ...at(minute) }));
 
-test('the long life fails if the heap or the number of open files keeps growing', () => {
+test('the soak test of a cluster fails if the heap or the number of open files keeps growing', () => {
   assert.throws(() => checkGrowth(twoHours((minute) => ({ heapMb: 50 + minute / 10 }))), /leaks: heapMb/);
   assert.throws(() => checkGrowth(twoHours((minute) => ({ openFiles: 40 + minute }))), /leaks: openFiles/);
 });

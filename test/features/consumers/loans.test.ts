@@ -137,7 +137,7 @@ test('closing a client saves its batch, and a function that waits for its signal
   assert.deepEqual([slow.errors, await failuresOf('closed')], [[], []]);
 });
 
-test('a process that stops while a batch is on its way to it causes no attempt', async () => {
+test('a process that stops while a batch is in transit to it causes no attempt', async () => {
   await call('PUT', '/consumers/racing', { streamPrefix: 'racing/' });
   for (let delayMs = 0; delayMs < 30; delayMs++) {
     const copy = start('racing', {}, () => pause(1));
@@ -241,7 +241,7 @@ test('over HTTP, one caller on any node has a batch, and only a second hang-up c
   assert.deepEqual(statuses, [404, 200, 204, 204, 404, 404]);
 });
 
-test('the death of the node that passes the requests on is no attempt', async () => {
+test('the death of the node that passes the requests on does not count as an attempt', async () => {
   const [relay = assert.fail()] = site.cluster.others(await site.cluster.master());
   const holder = await startHolder(
     'relay',
@@ -274,7 +274,7 @@ test('a lender that was frozen does not blame the process that gave up on it', a
   assert.deepEqual(await failuresOf('paused'), []);
 });
 
-test('outages of the cluster are no attempts, even for a function that uses it', async () => {
+test('outages of the cluster do not count as attempts, even for a function that uses it', async () => {
   const options = { attempts: 1, onFailure: () => undefined, batchTimeoutMs: 60_000 };
   const holder = await startHolder('outage', options, async () => {
     await pause(2000);

@@ -94,7 +94,7 @@ test('a consumer from now gets what its client appends right after the call, eve
   }
 });
 
-test('a consumer from now gets an append if its client is closed at once, or if the cluster was down at first', async () => {
+test('a consumer from now gets an append if its client is closed immediately, or if the cluster was down at first', async () => {
   const { world } = simulation;
   for (const downMs of [0, 100_000]) {
     const name = `start-${downMs}`;

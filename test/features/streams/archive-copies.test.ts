@@ -127,7 +127,7 @@ test('such a recovery does not restore a page from a vote that was not chosen', 
   await assert.rejects(load(cluster, 'c', 's', '3'), { code: 'instance-lost' });
 });
 
-test('a recovery into another store takes along what replaces the missing pages', async () => {
+test('a recovery into another store also copies what replaces the missing pages', async () => {
   const { cluster, lines } = await installedWithoutPages();
   const { store, identity, recovery } = await planOn(cluster, 'c');
   const to = new SegmentStore(new MemoryDisk());

@@ -56,7 +56,7 @@ test('a full store keeps the log within the limits, and moves the values when th
   assert.deepEqual(await load(cluster, 'b', 's'), lines);
 });
 
-test('a store that is full of garbage behind live values gets out of that by itself', async () => {
+test('a store that is full of garbage behind live values recovers automatically', async () => {
   const cluster = await small({ keepBytes: MEGABYTE, trimming: 'paused' });
   const lines = await append(cluster, 's', 160, 50_000);
   await assert.rejects(writeKeys(cluster, 32), FULL);
@@ -72,7 +72,7 @@ test('a store that is full of garbage behind live values gets out of that by its
   assert.deepEqual(await load(cluster, 'c', 's', '-50'), lines.slice(-50));
 });
 
-test('a store that several groups have filled with garbage gets out of that, too', async () => {
+test('a store that several groups have filled with garbage recovers, too', async () => {
   const groups = ['main', 'b', 'c', 'd'];
   const cluster = await small({}, ['a'], groups);
   const inEach = (call: (group: GroupApi) => Promise<unknown>) =>

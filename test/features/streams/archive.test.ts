@@ -90,7 +90,7 @@ test('a time finds its value in a page if the clocks were set back after it', as
   assert.deepEqual(await load(cluster, 'a', 's', time), lines);
 });
 
-test('a follower only gets the last mark of a deleted stream, also after the pages were moved again', async () => {
+test('a follower only gets the last mark of a deleted stream, even after the pages were moved again', async () => {
   const cluster = await started();
   const kept = await append(cluster, 'kept');
   await append(cluster, 'gone', 3);

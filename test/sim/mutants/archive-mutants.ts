@@ -29,7 +29,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'a recovery into another store leaves the originals behind',
     { 'recovery-copies-originals': ['first: 0', 'first: wanted.first'] },
     COPIES,
-    'a recovery into another store takes along what replaces the missing pages',
+    'a recovery into another store also copies what replaces the missing pages',
   ),
   scripted(
     'a full node drops the originals without asking for the pages',

@@ -279,7 +279,7 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a node stays at the checkpoint that it has installed in an idle group',
     { 'install-asks-for-the-rest': ['this.#peers', '[]'] },
     'test/core/checkpoint.test.ts',
-    'a node that knows of no longer log asks all peers for what follows the checkpoint',
+    'a node that knows of no longer log than its own asks all peers for the entries after the checkpoint',
   ),
   scripted(
     'a server only counts as replaced once its replacement votes',

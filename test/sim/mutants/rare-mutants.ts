@@ -68,13 +68,13 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'the lease has no margin for drift',
     { 'drift-margin': ['0.1', '0'] },
     'test/engine/lease-keeper.test.ts',
-    'with clocks that are 5 % wrong, the master stops before another node may begin',
+    'with clocks that are off by 5%, the master stops before another node may begin',
   ),
   scripted(
     'a lease that has run out before its commit blocks the group',
     { 'late-leases-are-released': never },
     'test/engine/lease-keeper.test.ts',
-    'a lease that is committed after it has run out is not held, and is released at once',
+    'a lease that is committed after it has run out is not held, and is released immediately',
   ),
   // A master without a quorum queued a renewal every half second. When the quorum was back, the oldest counted.
   scripted(
@@ -124,7 +124,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'the group’s time trusts fast clocks',
     { 'group-time-allows-for-drift': ['1.05', '1'] },
     'test/engine/group-clock.test.ts',
-    'a proposer whose clock is 5 % fast does not end a time to live early',
+    'a proposer whose clock is 5% fast does not expire a key early',
   ),
   scripted(
     'a read uses the answers of a round that began before it',
@@ -175,7 +175,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'values in memory count as a copy',
     { 'report-is-durable': instead('const end = open;') },
     'test/engine/copies.test.ts',
-    'values that a voter has not written yet are no copy',
+    'values that a voter has not written yet do not count as a copy',
   ),
   scripted(
     'a damaged record counts as a copy',
@@ -393,7 +393,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
       'install-only-newer': skip,
     },
     'test/engine/checkpoint-install.test.ts',
-    'an offer that arrives after the node has caught up does not set its state back',
+    'an offer that arrives after the node has caught up does not roll its state back',
   ),
   // The log stayed too long until the next entry came.
   scripted(
@@ -418,7 +418,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
       ],
     },
     'test/store/crash-points.test.ts',
-    'a segment whose removal was interrupted is not taken for one with a missing end',
+    'a segment whose removal was interrupted is not mistaken for one with a missing end',
   ),
   scripted(
     'the index of a segment has its name before it is synced',
@@ -442,7 +442,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node takes an outcome that belongs to its former process for its own',
     { 'outcomes-belong-to-a-process': ['report)', '{ ...report, origin: this.#group.origin })'] },
     'test/engine/store-away.test.ts',
-    'a restarted node does not take the outcome for its former process for that of a new command',
+    'a restarted node does not mistake an outcome meant for its former process for that of a new command',
   ),
   scripted(
     'command numbers begin again when a group returns to a node',
@@ -539,7 +539,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'large values are repeated while a copy is on its way',
     { 'repeats-wait-for-the-link': always },
     'test/engine/slow-links.test.ts',
-    'a value is not sent again while it is still on its way',
+    'a value is not sent again while it is still in flight',
   ),
   scripted(
     'large values are never repeated',

@@ -33,7 +33,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   ofFailover(
     'the mark of a clean stop is sent before the previous change was answered',
     { 'marks-wait-for-the-last-change': instead('this.#owner.close(connection)') },
-    'a clean stop does not hide a lost write whose answer was still on its way',
+    'a clean stop does not hide a lost write whose answer was still in flight',
   ),
   ofFailover(
     'changes whose loss does no harm are counted',
