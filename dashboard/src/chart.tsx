@@ -1,11 +1,11 @@
-// Shows a uPlot chart in the colours of the page.
+// Shows a uPlot chart in the colors of the page.
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 
 export interface ChartProps {
   readonly label: string;
   readonly data: uPlot.AlignedData;
-  /** Called again when the colours change. `color` reads a variable of the style sheet. */
+  /** Called again when the colors change. `color` reads a variable of the style sheet. */
   readonly options: (color: (name: string) => string) => Omit<uPlot.Options, 'width' | 'height'>;
 }
 

@@ -14,7 +14,7 @@ export interface Cluster {
 }
 
 const POLL_MS = 500;
-/** A node sends rounds, or an empty list of them, several times a second. */
+/** A node sends rounds, or an empty list of them, several times per second. */
 const SILENCE_MS = 5000;
 
 export const cluster = signal<Cluster | null>(null);
@@ -93,7 +93,7 @@ export function whileVisible(work: (signal: AbortSignal) => Promise<void>): () =
   });
 }
 
-/** Calls `read` repeatedly while the page is visible, and at once when a signal changes that it reads before its first await. */
+/** Calls `read` repeatedly while the page is visible, and immediately when a signal that it reads before its first await changes. */
 export function poll(everyMs: number, read: () => Promise<void>): () => void {
   return whileVisible(async (signal) => {
     while (!signal.aborted) {

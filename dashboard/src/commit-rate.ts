@@ -5,7 +5,7 @@ import { cluster } from './cluster.js';
 const WINDOW_MS = 5000;
 const WINDOW_MS_MIN = 900;
 
-/** Instances a second in all groups, or null while that is not known. */
+/** Instances per second in all groups, or null while that is not known. */
 export const commitRate = signal<number | null>(null);
 
 /** `ends`: the last instance of each group by its gid, because a restore lets the numbers jump. */

@@ -28,7 +28,7 @@ export function healthOf(group: string): Health {
     return {
       tone: 'bad',
       title: 'This node has not found its cluster yet',
-      text: 'It asks the nodes in PAXMESH_SEEDS until one of them answers. Are they up, and is the setting right?',
+      text: 'It polls the nodes in PAXMESH_SEEDS until one of them answers. Are they up, and is the setting right?',
     };
   }
   const nodes = cluster.value?.nodes ?? [];
@@ -62,7 +62,7 @@ export function healthOf(group: string): Health {
   }
   return {
     tone: 'good',
-    title: 'The group works',
+    title: 'The group is healthy',
     text:
       voters.length === 1
         ? 'Its data is on one node. With three, one can fail.'

@@ -51,7 +51,7 @@ function isSave({ table, removed, startedAt, failure }: Change): boolean {
 }
 
 /** Returns true for system commands, renewals, saved positions, and values that the Live page writes. */
-export function isRoutine(value: Value): boolean {
+export function isInternal(value: Value): boolean {
   if (value.machine.startsWith('$')) return true;
   const changes = value.applied === false ? null : changesIn(value);
   return (

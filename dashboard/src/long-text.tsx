@@ -8,7 +8,7 @@ export function LongText({ text }: { readonly text: string }) {
   return (
     <>
       <pre>{text.slice(0, CHARS_MAX)}</pre>
-      {rest > 0 && <p class="muted">… and {count(rest)} characters more.</p>}
+      {rest > 0 && <p class="muted">… and {count(rest)} more characters.</p>}
     </>
   );
 }

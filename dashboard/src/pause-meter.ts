@@ -1,4 +1,4 @@
-// Writes 50 values a second and measures the time between answers. A failure of a node shows as a longer pause.
+// Writes 50 values per second and measures the time between answers. A failure of a node shows as a longer pause.
 import { PaxmeshError } from '@paxmesh/client';
 import { signal } from '@preact/signals';
 import { mayWrite, pause, whileVisible } from './cluster.js';
@@ -8,7 +8,7 @@ import { paxmesh } from './server.js';
 export const OWN_KEYS = 'dashboard/';
 export const WINDOW_MS = 30_000;
 const PERIOD_MS = 20;
-/** Writes under way at the same time. More would use up the browser's few connections to a node that hangs. */
+/** Maximum number of concurrent writes. More would use up the browser's few connections to a node that hangs. */
 const CALLERS = 4;
 /** Answers of this first time are not counted, because a cluster that has just started is slow. */
 const WARM_UP_MS = 3000;

@@ -10,7 +10,7 @@ interface Polled<Value> {
   readonly failure: Signal<string | null>;
 }
 
-/** Reads something repeatedly while a component is shown, and at once when a signal changes that `read` has read. */
+/** Reads something repeatedly while a component is shown, and immediately when a signal that `read` uses changes. */
 export function usePolled<Value>(everyMs: number, read: () => Promise<Value>): Polled<Value> {
   const value = useSignal<Value | null>(null);
   const failure = useSignal<string | null>(null);

@@ -141,9 +141,9 @@ function pointOf(id: string): Point {
   const nodes = groupHosts.value;
   const index = nodes.findIndex((node) => node.id === id);
   const angle = (2 * Math.PI * index) / Math.max(1, nodes.length) - Math.PI / 2;
-  // A triangle reaches further above its centre than below it.
-  const centre = nodes.length === 3 ? 190 : HEIGHT / 2;
-  return { x: WIDTH / 2 + 140 * Math.cos(angle), y: centre + 112 * Math.sin(angle) };
+  // A triangle reaches further above its center than below it.
+  const center = nodes.length === 3 ? 190 : HEIGHT / 2;
+  return { x: WIDTH / 2 + 140 * Math.cos(angle), y: center + 112 * Math.sin(angle) };
 }
 
 /** Sends each message to every voter. A voter without a vote in the trace does not answer. */

@@ -6,7 +6,7 @@ interface SearchProps {
   readonly label?: string;
 }
 
-export function Search({ text, placeholder = 'Begins with', label = 'Beginning of the name' }: SearchProps) {
+export function Search({ text, placeholder = 'Begins with', label = 'Name prefix' }: SearchProps) {
   return (
     <input
       type="search"

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type Browser, chromium, type Page } from 'playwright-core';
 
-/** This limit only ends broken runs. The API reference needs six seconds of processor time before its buttons work. */
+/** This limit only ends broken runs. The API reference needs six seconds of CPU time before its buttons work. */
 const TIMEOUT_MS = 180_000;
 
 export interface Tab {

@@ -28,7 +28,7 @@ describe('the State page', () => {
     await put('kv/flags/beta', 2);
     await page.getByRole('link', { name: 'beta 2' }).waitFor();
     await page.getByRole('button', { name: 'Save' }).click();
-    await page.getByRole('button', { name: 'Show the present value' }).click();
+    await page.getByRole('button', { name: 'Show the current value' }).click();
     await page.getByRole('textbox', { name: 'Value' }).filter({ hasText: '2' }).waitFor();
     await close();
   });
@@ -53,11 +53,11 @@ describe('the State page', () => {
   it('a key can be changed without a mouse, and keeps its time to live', async () => {
     await put('kv/code/ada?ttlMs=600000', 4711);
     const { page, close } = await openTab(served.browser, `${served.node.url}/#state/keys/code%2F`);
-    await page.getByRole('link', { name: /^ada ends in \d+ min 4711$/ }).press('Enter');
+    await page.getByRole('link', { name: /^ada expires in \d+ min 4711$/ }).press('Enter');
     await page.getByRole('region', { name: 'code/ada' }).and(page.locator(':focus')).waitFor();
     // Past the button that closes the panel.
     for (const key of ['Tab', 'Tab', 'ControlOrMeta+a', '8', 'Tab', 'Enter']) await page.keyboard.press(key);
-    await page.getByRole('link', { name: /^ada ends in \d+ min 8$/ }).waitFor();
+    await page.getByRole('link', { name: /^ada expires in \d+ min 8$/ }).waitFor();
     await close();
   });
 
@@ -81,7 +81,7 @@ describe('the State page', () => {
     await page.getByRole('button', { name: 'Release …' }).dblclick();
     const search = page.getByRole('searchbox');
     await search.fill('none begins like this');
-    await page.getByText('No name starts like this.').waitFor();
+    await page.getByText('No names start with this prefix.').waitFor();
     await search.fill('');
     await page.getByRole('link', { name: /^scanner/ }).waitFor();
     assert.equal(await page.getByText('It is free.').count(), 0);
@@ -167,7 +167,7 @@ describe('the State page', () => {
     await page.getByRole('status').filter({ hasText: 'might have worked' }).waitFor();
     // The key exists now.
     await page.getByRole('button', { name: 'Save' }).click();
-    await page.getByRole('button', { name: 'Show the present value' }).click();
+    await page.getByRole('button', { name: 'Show the current value' }).click();
     await page.getByRole('heading', { name: 'lost' }).waitFor();
     await close();
   });

@@ -16,7 +16,7 @@ describe('streams and consumers in the dashboard', () => {
     await send(url, 'PUT', '/consumers/emails', { streamPrefix: 'user/' });
     await append('account/ada');
     await exceedRetention(url, { keepStreams: true });
-    // A request can be under way while the log is trimmed.
+    // A request can be in flight while the log is trimmed.
     const { page, close } = await openTab(served.browser, url, /status of 410/);
     // The store of this node is the disk of the machine, so its status only pretends to be full.
     await page.route(/\/v1\/(groups(\/main)?|cluster)(\?|$)/, async (route) => {

@@ -87,7 +87,7 @@ function FailureRow({ consumer, failure }: FailureProps) {
         </dl>
         {size === 1 && (
           <p class="muted">
-            Deploy a fix, or pass the value with <code>paxmesh consumers skip</code>.
+            Deploy a fix, or skip the value with <code>paxmesh consumers skip</code>.
           </p>
         )}
       </td>

@@ -127,7 +127,7 @@ function Folder({ folder }: { readonly folder: string }) {
                 >
                   <span>
                     {entry.name === '' ? '/' : entry.name}{' '}
-                    {entry.expiresInMs !== undefined && <span class="muted">ends in {age(entry.expiresInMs)}</span>}
+                    {entry.expiresInMs !== undefined && <span class="muted">expires in {age(entry.expiresInMs)}</span>}
                   </span>{' '}
                   <code>{entry.preview}</code>
                 </a>
@@ -143,7 +143,7 @@ function Folder({ folder }: { readonly folder: string }) {
         {page.value !== null && entries.length === 0 && (
           <p class="empty muted">
             {beginning.value !== ''
-              ? 'No name starts like this.'
+              ? 'No names start with this prefix.'
               : folder === ''
                 ? 'There are no keys yet.'
                 : 'This folder is empty.'}
@@ -198,7 +198,7 @@ async function readKey(key: string): Promise<OpenKey> {
   return { key, text, type: isText ? type : null, etag: answer.headers.get('etag'), ...end };
 }
 
-/** Returns the type to store a text with. A text stays one, also when it could be read as JSON. */
+/** Returns the type to store a text with. Text stays text, even if it could be parsed as JSON. */
 function typeFor(text: string, known: string | null): string {
   if (known !== null && known !== JSON_TYPE) return known;
   try {
@@ -240,7 +240,7 @@ function Editor({ known, task, reload, onChange }: EditorProps) {
     task.run(async () => {
       await request(pathOf(key), { method: 'DELETE', headers: { 'if-match': etag ?? '*' } });
       onChange(null);
-      return `${key} is deleted.`;
+      return `${key} was deleted.`;
     });
   const { error } = task.outcome.value ?? {};
   const hasChanged = error instanceof PaxmeshError && error.code === 'precondition-failed';
@@ -264,11 +264,11 @@ function Editor({ known, task, reload, onChange }: EditorProps) {
       </label>
       <p class="muted small">
         {etag !== null && `${type ?? 'Shown by the command paxmesh kv get'}, written at ${etag.replaceAll('"', '')}`}
-        {endsAt !== undefined && `, ends at ${new Date(endsAt).toLocaleString()}`}
+        {endsAt !== undefined && `, expires at ${new Date(endsAt).toLocaleString()}`}
       </p>
       {hasChanged && (
         <button type="button" onClick={() => reload(nameOf())}>
-          Show the present value
+          Show the current value
         </button>
       )}
       {mayEdit && (

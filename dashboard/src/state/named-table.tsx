@@ -48,7 +48,7 @@ export function NamedTable<Item extends Named>(props: NamedTableProps<Item>) {
         </button>
       )}
       {listing.value !== null && items.length === 0 && (
-        <p class="empty muted">{prefix.value === '' ? empty : 'No name starts like this.'}</p>
+        <p class="empty muted">{prefix.value === '' ? empty : 'No names start with this prefix.'}</p>
       )}
       <Failure text={failure.value} />
     </section>
