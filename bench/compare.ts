@@ -35,14 +35,14 @@ const IDLE_MS = 500;
 const FIGURES = {
   one: { name: 'commits/s over HTTP, 1 connection', better: 1, digits: 0 },
   many: { name: 'commits/s over HTTP, 64 connections', better: 1, digits: 0 },
-  cpu: { name: '  ms of processor time for each', better: -1, digits: 3 },
+  cpu: { name: '  CPU ms per commit', better: -1, digits: 3 },
   lone: { name: 'commits/s in an app, 1 caller', better: 1, digits: 0 },
-  loneCpu: { name: '  ms of processor time for each', better: -1, digits: 2 },
+  loneCpu: { name: '  CPU ms per commit', better: -1, digits: 2 },
   fiftyCpu: { name: '  the same at 50 commits/s', better: -1, digits: 2 },
   thousand: { name: 'commits/s in an app, 1,000 callers', better: 1, digits: 0 },
   customers: { name: 'updates/s of one counter, 4 callers on 3 servers', better: 1, digits: 0 },
-  orderCpu: { name: 'ms of processor time for an order, at 10/s', better: -1, digits: 1 },
-  orderMs: { name: '  ms until its answer', better: -1, digits: 1 },
+  orderCpu: { name: 'CPU ms per order, at 10 orders/s', better: -1, digits: 1 },
+  orderMs: { name: '  latency in ms', better: -1, digits: 1 },
   start: { name: 'seconds from start to ready', better: -1, digits: 2 },
   memory: { name: 'MB of memory when idle', better: -1, digits: 0 },
 } as const;
@@ -143,9 +143,7 @@ async function measureStart(root: string): Promise<{ start: number; memory: numb
 }
 
 function report(rounds: readonly { readonly ours: Figures; readonly theirs: Figures }[]): void {
-  print(
-    `medians of ${rounds.length} round${rounds.length === 1 ? '' : 's'}; ratios with the smallest and the largest one\n`,
-  );
+  print(`medians of ${rounds.length} round${rounds.length === 1 ? '' : 's'}; ratios with their minimum and maximum\n`);
   print(`${' '.repeat(50)}${'this'.padStart(8)}${'other'.padStart(8)}   ratio`);
   for (const [key, { name, better, digits }] of Object.entries(FIGURES)) {
     const figure = key as keyof Figures;

@@ -22,11 +22,11 @@ export interface Round {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Processor time of all servers for one commit. */
+  /** CPU time of all servers for one commit. */
   readonly cpuMicros: number;
 }
 
-export const ROUND_COLUMNS = ['commits a second', 'ratio', 'median', '99 %', 'processor time'];
+export const ROUND_COLUMNS = ['commits/s', 'ratio', 'p50', 'p99', 'CPU time'];
 
 /** Returns the medians of the rounds. The ratio is the median of the ratios to `reference` in the same round, with their range. */
 export function cellsOf(rounds: readonly Round[], reference: readonly Round[] | undefined): string[] {

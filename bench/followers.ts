@@ -41,7 +41,7 @@ try {
   const rows = runs.map(({ name, costs, delays }) => {
     return [name, ms(median(costs)), ...[0.5, 0.99, 1].map((share) => ms(quantile(delays, share)))];
   });
-  print(table([['', 'processor time', 'median delay', '99 %', 'slowest'], ...rows]));
+  print(table([['', 'CPU time', 'p50 latency', 'p99', 'max'], ...rows]));
 } finally {
   await processes.end();
 }

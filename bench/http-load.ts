@@ -1,4 +1,4 @@
-// A load generator that needs little processor time: raw sockets with keep-alive and one POST in flight on each.
+// A load generator that needs little CPU time: raw sockets with keep-alive and one POST in flight on each.
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 

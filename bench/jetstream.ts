@@ -11,7 +11,7 @@ export interface JetStream {
   append(text: string, subject?: string): Promise<unknown>;
   /** Reads and parses the first `count` texts of the stream, or of one subject. */
   read(count: number, subject?: string): Promise<void>;
-  /** Parses the first `count` texts with a durable pull consumer, and waits for the acknowledgement of each batch. */
+  /** Parses the first `count` texts with a durable pull consumer, and waits for the acknowledgment of each batch. */
   consume(count: number, batchSize: number): Promise<void>;
   /** Creates another stream on the same servers. */
   another(name: string): Promise<JetStream>;
@@ -25,7 +25,7 @@ const STARTS_MAX = 3;
 const FETCHED_MAX = 2000;
 /** The cheapest kind of consumer. */
 const READER = { ack_policy: 'none', num_replicas: 1, mem_storage: true };
-/** Its position is replicated like the stream, and one acknowledgement covers a batch. */
+/** Its position is replicated like the stream, and one acknowledgment covers a batch. */
 const DURABLE = { durable_name: 'durable', ack_policy: 'all' };
 
 class NoStreamError extends Error {}

@@ -111,7 +111,7 @@ int main(int argc, char** argv) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     _exit(Run(index, argv[1], atoi(argv[2])));
   }
-  // Only the master ends by itself.
+  // Only the master exits on its own.
   wait(nullptr);
   for (const pid_t node : nodes) kill(node, SIGKILL);
 }

@@ -18,7 +18,7 @@ const [program, rounds = '3', seconds = '10', ...checkouts] = positionals;
 const WARM_UP_SECONDS = 4;
 /** V8 optimizes code after some thousand calls. A lone caller makes the most instances, and so warms up the code that each needs. */
 const LONE_WARM_UP_SECONDS = 25;
-/** Long enough for one caller among a thousand to have several commits in its slowest 1 %. */
+/** Long enough for one caller among a thousand to have several commits in its slowest 1%. */
 const WATCH_SECONDS = 10;
 
 export interface Load {
@@ -104,7 +104,7 @@ function loadWith(callers: string): Load {
 
 async function printWaits(ours: Build): Promise<void> {
   const waits = [
-    ['slowest 1 %, callers', 'time', 'master runs', 'waits for a core', 'sleeps', 'in garbage collection'],
+    ['slowest 1%, callers', 'latency', 'on CPU', 'waiting for a core', 'sleeping', 'in garbage collection'],
   ];
   for (const load of loads) {
     const { totalMs, runningMs, waitingMs, collectingMs } = await ours.watch(load);
@@ -112,7 +112,7 @@ async function printWaits(ours: Build): Promise<void> {
     waits.push([
       count(load.callers),
       `${totalMs.toFixed(1)} ms`,
-      ...shares.map((ms) => `${Math.round((100 * ms) / totalMs)} %`),
+      ...shares.map((ms) => `${Math.round((100 * ms) / totalMs)}%`),
     ]);
   }
   print(`\n${table(waits)}`);

@@ -11,13 +11,12 @@ import { ROOT } from './process.js';
 
 const SYNCS = 500;
 const BLOCK = Buffer.alloc(512);
-/** If other programs use more of the processors than this, the figures would say nothing. */
+/** If other programs use more CPU than this, the figures would be meaningless. */
 const BUSY_SHARE_MAX = 0.15;
 
 const [phxpaxos] = process.argv.slice(2);
 const busyShare = await measureBusyShare();
-if (busyShare > BUSY_SHARE_MAX)
-  fail(`other programs use ${Math.round(100 * busyShare)} % of the processors; stop them first`);
+if (busyShare > BUSY_SHARE_MAX) fail(`other programs use ${Math.round(100 * busyShare)}% of the CPU; stop them first`);
 
 const month = new Date().toLocaleDateString('en', { month: 'long', year: 'numeric' });
 const versions = [
@@ -31,18 +30,18 @@ const page = `# Benchmarks
 
 \`npm run bench:report\` wrote this page in one run, in ${month}. Run it to get the figures for your own hardware.
 
-- **Machine:** ${availableParallelism()} cores (${cpus()[0]?.model.trim()}), shared by the callers and all three servers. A synced write takes ${median(syncs).toFixed(2)} ms,
-  and 99 % take less than ${quantile(syncs, 0.99).toFixed(2)} ms.
+- **Machine:** ${availableParallelism()} cores (${cpus()[0]?.model.trim()}), shared by the callers and all three servers. A synced write takes ${median(syncs).toFixed(2)} ms
+  at p50 and ${quantile(syncs, 0.99).toFixed(2)} ms at p99.
 - **Versions:** ${versions.join(', ')}.
 - **Method:** values have 100 bytes, and every system syncs each commit to disk. The systems warm up and then take turns. Each figure is
-  the median of several rounds, and a ratio compares commits a second with the first system in the same round. The brackets have
-  the range of the rounds. Processor time is that of all three servers for one commit.
+  the median of several rounds, and a ratio compares commits per second with the first system in the same round. Parentheses show
+  the range of the rounds. CPU time is per commit, summed over all three servers.
 
-With so few cores, this mostly measures processor time. On separate machines, add a round trip to each commit.
+With so few cores, this mostly measures CPU time. On separate machines, add a round trip to each commit.
 
 ## Writes over HTTP
 
-Each caller sends a write to the leader and waits for the answer. First with one plain HTTP request for each write, and then with each
+Each caller sends a write to the leader and waits for the response, first with one plain HTTP request per write, and then with each
 system's client for Node.js. Ours sends concurrent calls in [one request](http-api.md#many-commands-in-one-request). JetStream has three replicas and
 \`sync_interval: always\`. Plain HTTP comes from raw sockets, which cost the caller almost nothing. The client adds an idempotency key and uses
 \`node:http\`, so the second table also has those two steps on their own.
@@ -51,23 +50,23 @@ ${run('http', '5', '1')}
 
 ## PhxPaxos
 
-The C++ original and Paxmesh, with the callers in the master's process. The second table shows what the thread of our master did
+The C++ original and Paxmesh, with the callers in the master's process. The second table shows what our master's thread did
 during the slowest commits. It sleeps while it waits for a disk or for a peer, and garbage collection is part of the other columns.
 
 ${phxpaxos === undefined ? 'This run left PhxPaxos out.' : run('phxpaxos', phxpaxos, '7', '1')}
 
 Paxmesh can't match PhxPaxos for a lone commit: three bare Node.js processes that only pass a message and sync a write already need
-more processor time than it does.
+more CPU time than it does.
 
 ## Followers
 
-500 followers on the leader get each commit, one commit at a time. The delay counts from the request, and one process has all followers.
+500 followers on the leader get each commit, one commit at a time. Latency is measured from the request, and all followers run in one process.
 
 ${run('followers')}
 
-## A log in volume
+## High-volume logs
 
-The servers' processor time for each value, with the range of the rounds in brackets, so lower is better. 500 callers append to 1,000
+The table shows the servers' CPU time per value, with the range in parentheses, so lower is better. 500 callers append to 1,000
 streams on three servers, which puts many values into each instance. A lone value has an instance of its own, as in most apps. Readers
 get their values from the store, not from a node's memory. Here JetStream doesn't sync its writes, while Paxmesh does.
 

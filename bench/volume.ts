@@ -17,7 +17,7 @@ import { type Build, type Log, REPLAYS_MAX, startBuild, startPeers } from './vol
 
 const USAGE = `usage: node dist/bench/volume.js [options]
 
-Prints the servers' processor time for appending, reading and moving many values.
+Prints the servers' CPU time for appending, reading and moving many values.
 
   --only PARTS    some of batches, lone, move, backlog and projection, separated by commas
   --rounds N      default: 5
@@ -110,8 +110,8 @@ async function lone(processes: Processes): Promise<void> {
   }));
   await takeTurns(builds, async (build) => ({
     'append a lone value on one server, µs': await appendMicros(build),
-    'the same beside 2,000 idle watches, µs': await besideWatches(build),
-    'the same beside 100 idle consumers, µs': await besideConsumers(build),
+    'the same with 2,000 idle watches, µs': await besideWatches(build),
+    'the same with 100 idle consumers, µs': await besideConsumers(build),
   }));
   for (const { client } of builds) await client.close();
 }
@@ -188,8 +188,8 @@ async function move(processes: Processes): Promise<void> {
     await stop(servers);
     rmSync(directory, { recursive: true });
     return {
-      'restore, ms for each MB': restoreMs / megabytes,
-      'copy to a new server, ms for each MB': copyMs / megabytes,
+      'restore, ms per MB': restoreMs / megabytes,
+      'copy to a new server, ms per MB': copyMs / megabytes,
     };
   };
   await takeTurns(builds, measure, { warmsUp: false });
@@ -218,7 +218,7 @@ async function backlog(processes: Processes): Promise<void> {
       for (const partitions of PARTITIONS) {
         const start = performance.now();
         await log.consume('backlog', count, batchSize, partitions);
-        const name = `consume in batches of ${batchSize}${inPartitions(partitions)}, µs by the clock`;
+        const name = `consume in batches of ${batchSize}${inPartitions(partitions)}, wall-clock µs`;
         figures[name] = ((performance.now() - start) * 1000) / count;
       }
     }
@@ -245,7 +245,7 @@ async function projection(processes: Processes): Promise<void> {
   const measure = async (build: Build, round: number) => {
     const figures: Record<string, number> = {};
     for (const partitions of PARTITIONS) {
-      const name = `rebuild a projection of a million events${inPartitions(partitions)}, seconds by the clock`;
+      const name = `rebuild a projection of a million events${inPartitions(partitions)}, wall-clock seconds`;
       figures[name] = await rebuildSeconds(build, `balance-${round}-${partitions}`, partitions);
     }
     return figures;
@@ -314,7 +314,7 @@ function printRows(): void {
   print(table([['', ours, ...others.flatMap((other) => [other, 'ratio'])], ...lines]));
 }
 
-/** Returns the servers' processor time for each of `count` things that `run` does. */
+/** Returns the servers' CPU time for each of `count` things that `run` does. */
 async function micros({ children }: Log, count: number, run: () => Promise<void>): Promise<number> {
   const before = cpuMs(children);
   await run();
