@@ -95,7 +95,7 @@ tests:
           - exp_labels: { severity: warning, job: p, instance: b, group: main }
             exp_annotations:
               summary: b is 200000 instances behind in group main.
-              action: Compare its processor and disk with the other nodes.
+              action: Compare its CPU and disk usage with the other nodes.
       - eval_time: 10m
         alertname: PaxmeshSlowStore
         exp_alerts:
@@ -119,7 +119,7 @@ tests:
               summary: Two nodes had different data in group main, so one of them gave wrong answers.
               action: Search the logs of all nodes for state-differs, and fix the state machine that it names.
 
-  - name: a busy processor raises an alert about the event loop, and none about the disk
+  - name: a busy CPU raises an alert about the event loop, and none about the disk
     interval: 15s
     input_series:
       - { series: 'paxmesh_store_sync_seconds_bucket{job="p", instance="a", le="0.1"}', values: 0x44 }
@@ -136,7 +136,7 @@ tests:
           - exp_labels: { severity: warning, job: p, instance: a }
             exp_annotations:
               summary: The event loop of a is blocked for 190ms at a time, and every commit waits for it.
-              action: Give it more processor time, or move the app's long computations to another process or a worker thread.
+              action: Give it more CPU, or move the app's long computations to another process or a worker thread.
 
   - name: a node that restarts every few seconds raises an alert, and a rolling deploy raises none
     interval: 15s
@@ -237,7 +237,7 @@ tests:
           - exp_labels: { severity: warning, job: p, group: events, consumer: emails }
             exp_annotations:
               summary: Consumer emails in group events has failed 8 times on the same value.
-              action: Run paxmesh consumers --group events to see the value and its error. Deploy a fix, or pass the value with paxmesh consumers skip.
+              action: Run paxmesh consumers --group events to see the value and its error. Deploy a fix, or skip the value with paxmesh consumers skip.
 
   - name: the alerts about streams and consumers also fire for a scraper without a token, which gets no names
     interval: 1m
@@ -315,7 +315,7 @@ tests:
               summary: Machine seats in group main has 7 overdue timers.
               action: Run paxmesh status --group main. Timers wait without a quorum, on a full store, and if their function is too slow for their number.
 
-  - name: a certificate that ends within two weeks raises an alert
+  - name: a certificate that expires within two weeks raises an alert
     interval: 15s
     input_series:
       - { series: 'paxmesh_certificate_expires_seconds{job="p", instance="a"}', values: 864000x8 }
@@ -329,7 +329,7 @@ tests:
               summary: The certificate of a expires in 9d 23h 59m 0s.
               action: Replace the files of PAXMESH_TLS_CERT and PAXMESH_TLS_KEY. The node reloads them within a second.
 
-  - name: a clock that runs 10 % too fast raises an alert for its node alone
+  - name: a clock that runs 10% too fast raises an alert for its node alone
     interval: 15s
     input_series:
       - { series: 'paxmesh_peer_clock_difference_ratio{job="p", instance="a", peer="b"}', values: 0.1x12 }

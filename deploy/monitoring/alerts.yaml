@@ -3,7 +3,7 @@ groups:
   - name: paxmesh
     rules:
       - alert: PaxmeshNoMaster
-        # Also when no node of the cluster answers. A group that was removed is forgotten after a day.
+        # Also fires when no node of the cluster answers. A group that was removed is forgotten after a day.
         expr: >-
           group by (job, group) (last_over_time(paxmesh_group_master[1d]))
           unless sum by (job, group) (paxmesh_group_master) > 0
@@ -84,9 +84,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} is {{ $value }} instances behind in group {{ $labels.group }}.'
-          action: Compare its processor and disk with the other nodes.
+          action: Compare its CPU and disk usage with the other nodes.
       - alert: PaxmeshSlowStore
-        # A busy event loop also notices late that a write has ended.
+        # A busy event loop also inflates the measured write time.
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (rate(paxmesh_store_sync_seconds_bucket[5m]))) > 0.1
           unless on (job, instance)
@@ -103,7 +103,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The event loop of {{ $labels.instance }} is blocked for {{ $value | humanizeDuration }} at a time, and every commit waits for it.
-          action: Give it more processor time, or move the app's long computations to another process or a worker thread.
+          action: Give it more CPU, or move the app's long computations to another process or a worker thread.
       - alert: PaxmeshConsumerLags
         # A node that is catching up reports an old position, so the smallest lag counts.
         expr: min by (job, group, consumer) (paxmesh_consumer_lag_seconds) > 300
@@ -119,7 +119,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ with $labels.consumer }}Consumer {{ . }}{{ else }}A consumer{{ end }} in group {{ $labels.group }} has failed {{ $value }} times on the same value.'
-          action: Run paxmesh consumers --group {{ $labels.group }} to see the value and its error. Deploy a fix, or pass the value with paxmesh consumers skip.
+          action: Run paxmesh consumers --group {{ $labels.group }} to see the value and its error. Deploy a fix, or skip the value with paxmesh consumers skip.
       - alert: PaxmeshMachineFailed
         # The counter would also rise while a restarted node replays old failures.
         expr: time() - max by (job, group, machine) (paxmesh_machine_last_failure_timestamp_seconds) < 3600
