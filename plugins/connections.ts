@@ -146,7 +146,7 @@ export default fp<{ readonly config: Pick<AccessSettings, 'connectionsMax'> }>(
     const connectionsMax = Math.min(config.connectionsMax, app.node.memory.connectionsMax);
     const connections = new Connections(connectionsMax);
     app.decorate('connections', connections);
-    app.metrics.gauge('paxmesh_client_connections', 'Open connections of clients', () => connections.count);
+    app.metrics.gauge('paxmesh_client_connections', 'Open client connections', () => connections.count);
     const server = app.server as Server;
     const isSecure = 'setSecureContext' in server;
     server.on(isSecure ? 'secureConnection' : 'connection', (socket: Socket) => {

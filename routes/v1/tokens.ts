@@ -31,7 +31,7 @@ const tokenRoutes: FastifyPluginAsync = async (app) => {
   on('POST /tokens', {
     ...change,
     id: 'addToken',
-    summary: 'Make a token',
+    summary: 'Create a token',
     description:
       'Needs an admin token from PAXMESH_TOKENS. Every node accepts the new token immediately. Only the first response shows it, even if you repeat the request with its `Idempotency-Key`. If you missed it, remove the token and create another.',
     body: NewToken,
@@ -52,7 +52,7 @@ const tokenRoutes: FastifyPluginAsync = async (app) => {
   on('DELETE /tokens', {
     ...change,
     id: 'removeToken',
-    summary: 'Remove the tokens of a name',
+    summary: 'Remove the tokens with a name',
     description:
       'Nodes refuse them, and close their feeds, as soon as they hear of it. If no majority of a group that they reach has heard of it, the answer is a 504 with the outcome `committed`, whose `servers` names those that have not.',
     query: Type.Object({ name: Type.String({ description: 'Name of the token' }) }),

@@ -167,7 +167,7 @@ async function untilServing(problemIn: () => Promise<string | null>, waitMs: num
   }
 }
 
-/** Returns why not all nodes can serve, or null. A standby that is down is not needed, and might have gone for good. */
+/** Returns why not all nodes can serve, or null. A standby that is down is not needed, and might be gone for good. */
 async function problemOfAny(client: Client): Promise<string | null> {
   try {
     const nodes = await nodesOf(client);

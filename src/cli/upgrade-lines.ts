@@ -2,7 +2,7 @@ import type { ClusterNode, GroupStatus } from '../engine/views.js';
 
 const AND = new Intl.ListFormat('en-GB');
 
-/** Says which nodes have which version, and until when they can go back. Empty unless an upgrade is under way. */
+/** Says which nodes have which version, and until when they can be rolled back. Empty unless an upgrade is in progress. */
 export function upgradeLines(nodes: readonly Pick<ClusterNode, 'id' | 'version' | 'protocol'>[]): readonly string[] {
   const versions = [...new Set(nodes.flatMap(({ version }) => version ?? []))];
   const views = nodes.flatMap(({ protocol }) => protocol ?? []);

@@ -1,4 +1,4 @@
-// The effects that a step asks its host for. The host may send `now` at once, because it reveals nothing unsaved. It must send
+// The effects that a step asks its host for. The host may send `now` immediately, because it reveals nothing unsaved. It must send
 // `after` only when `writes`, and all earlier writes of this replica, are on disk.
 import type { Ballot } from './ballot.js';
 import type { InstanceId, NodeId } from './ids.js';

@@ -85,7 +85,7 @@ export function quorumOf(membership: Membership): number {
 
 /**
  * Whether a vote of this node, cast from this store, counts. A wiped voter has another store and has forgotten its votes, so
- * it must be re-admitted first. Before the group has a gid no stores are listed; ReplicaStart.mayBootstrap guards that time.
+ * it must be readmitted first. Before the group has a gid no stores are listed; ReplicaStart.mayBootstrap guards that time.
  */
 export function mayVote(membership: Membership, node: NodeId, store: StoreId | null): boolean {
   const member = memberOf(membership, node);

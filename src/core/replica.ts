@@ -48,7 +48,7 @@ export interface ReplicaStart {
 /**
  * When a replica may vote and propose.
  * `from`: the store has lost closed instances, so they must be learned again first. `vote` is the stored vote at `from`.
- * `never`: the store may have lost a vote or a promise, so the node must be re-admitted with a new store identity.
+ * `never`: the store may have lost a vote or a promise, so the node must be readmitted with a new store identity.
  */
 export type Voting = 'now' | { readonly from: InstanceId; readonly vote: OwnVote | null } | 'never';
 

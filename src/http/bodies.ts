@@ -14,7 +14,10 @@ declare module 'fastify' {
     receive?: Receive;
   }
   interface FastifyReply {
-    /** Returns a function that counts bytes until this request is over, or until they're subtracted again. It returns false when too many are under way. */
+    /**
+     * Returns a function that counts bytes until this request is over, or until they're subtracted again.
+     * It returns false when too many are in flight.
+     */
     byteCounter(): (more: number) => boolean;
   }
 }
@@ -64,7 +67,7 @@ export function isFull(): PaxmeshError {
 const COUNTED_BYTES_MIN = 4096;
 
 /**
- * Bounds the bodies that are under way, because each is in memory as a whole: that of a request until it is answered, and that of an answer
+ * Bounds the bodies that are in flight, because each is in memory as a whole: that of a request until it is answered, and that of an answer
  * until its client has received it.
  */
 function boundBodies(app: FastifyInstance): void {

@@ -1,6 +1,6 @@
 // Times and limits of the HTTP API that an operator may ask about. Those of single requests are in app.ts.
 
-/** At a shutdown, requests that are under way get this time before they are answered with `draining`. */
+/** At a shutdown, in-flight requests get this time before they are answered with `draining`. */
 export const DRAIN_MS_MAX = 3000;
 /** Before that, a node with a vote waits for a standby to take it over, but only while the members change this often. */
 export const HANDOVER_MS_MAX = 60_000;

@@ -118,7 +118,7 @@ function lateError(mayWrite: boolean): PaxmeshError {
     : new PaxmeshError('catching-up', 'the answer was not ready in time; try again, or raise timeoutMs');
 }
 
-/** Resolves like `wait`, which `waitMs` limits. Its time doesn't count towards the deadline of the steps after it. */
+/** Resolves like `wait`, which `waitMs` limits. Its time doesn't count toward the deadline of the steps after it. */
 export async function outsideDeadline<T>(request: FastifyRequest, wait: Promise<T>): Promise<T> {
   const { node } = request.server;
   const leftMs = request.context.deadline - node.now();

@@ -38,7 +38,7 @@ export class LogOutput {
     try {
       while (rest.length > 0) rest = rest.subarray(writeSync(this.#fd, rest));
     } catch {
-      // There is still no room, and nobody left to tell.
+      // There is still no space, and nowhere else to report that.
     }
   }
 

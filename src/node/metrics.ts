@@ -43,13 +43,13 @@ export function addNodeMetrics(
   metrics.add({
     name: 'paxmesh_event_loop_delay_seconds',
     type: 'histogram',
-    help: 'Longest delay of the event loop in each second',
+    help: 'Longest event loop delay in each second',
     read: () => [[{}, delay.seconds]],
   });
   const { memory } = node;
   metrics.gauge('paxmesh_state_bytes', 'Memory used by the state of all groups', () => memory.stateBytes);
   metrics.gauge('paxmesh_state_bytes_max', 'Memory limit for the state on this node', () => memory.stateBytesMax);
-  metrics.gauge('paxmesh_store_used_ratio', 'Share of the disk or of maxmemory that is in use', () => {
+  metrics.gauge('paxmesh_store_used_ratio', 'Fraction of the disk or of maxmemory that is in use', () => {
     const { total, free } = store.space;
     return Number.isFinite(total) ? 1 - free / total : 0;
   });
@@ -57,7 +57,7 @@ export function addNodeMetrics(
   metrics.add({
     name: 'paxmesh_peer_clock_difference_ratio',
     type: 'gauge',
-    help: 'How much faster the clock of the peer runs than the one of this node: 0.1 for 10 %',
+    help: 'Clock drift of the peer relative to this node: 0.1 means 10% faster',
     read: () => [...mesh.clockDifferences].map(([peer, difference]) => [{ peer }, difference] as const),
   });
   const traffic = (name: string, help: string, count: (traffic: Traffic) => number): void =>

@@ -11,7 +11,7 @@ const MEGABYTE = 1024 * 1024;
 const YOUNG_BYTES = 48 * MEGABYTE;
 /** What a process needs besides its objects and buffers: its program, its stacks, and the young part of the heap. */
 const PROGRAM_BYTES = 64 * MEGABYTE;
-/** What a node needs besides the state: its code, what is under way, and the newest part of the log. */
+/** What a node needs besides the state: its code, work in progress, and the newest part of the log. */
 const OWN_BYTES = 48 * MEGABYTE;
 const OWN_SHARE = 1 / 8;
 

@@ -139,7 +139,7 @@ describe('a client command', () => {
 
   test('shows a store that fills up, values that are being copied, and a loss that another node has noticed', async () => {
     const member = { id: 'c', url: 'http://c', role: 'voter', live: true, lastChosen: 7, needsReadmission: false };
-    const store = { available: true, warnings: ['the store is nearly full (81 %)'] };
+    const store = { available: true, warnings: ['the store is nearly full (81%)'] };
     const well = { halted: null, master: { node: 'a', expiresInMs: 1 }, members: [member], store, checks: [] };
     const copied = { ...well, group: 'events', members: [{ ...member, missingBytes: 3 * 2 ** 20 }] };
     const lost = { ...well, group: 'main', store: { available: true, warnings: ['values-lost: no member has them'] } };
@@ -149,14 +149,14 @@ describe('a client command', () => {
       '/v1/cluster': { nodes: [{ id: 'c', reachable: true, state: null, protocol: null, groups: [lost] }] },
     });
     const { stdout } = await paxmesh(['status', '--url', url]);
-    assert.match(stdout, /healthy: main\n {2}the store is nearly full \(81 %\)$/m);
+    assert.match(stdout, /healthy: main\n {2}the store is nearly full \(81%\)$/m);
     assert.match(stdout, / {2}7 {2}3 MB of values left to copy$/m);
     assert.match(stdout, /^group main: values-lost/m);
   });
 
   test('names the oldest of the streams that fill the store of a healthy group, and gives the advice for the store once', async () => {
     const groupWith = (group: string, heldBy: string | null, advice: string) => {
-      const store = { available: true, warnings: [`the store is nearly full (81 %); ${advice}`] };
+      const store = { available: true, warnings: [`the store is nearly full (81%); ${advice}`] };
       return { group, heldBy, keptBytes: 3 * 2 ** 20, halted: null, master: { node: 'a' }, members: [], store };
     };
     const url = await nodeWith({
@@ -167,7 +167,7 @@ describe('a client command', () => {
       '/v1/cluster': { nodes: [] },
     });
     const { stdout } = await paxmesh(['status', '--url', url]);
-    assert.deepEqual(stdout.match(/nearly full.*/g), ['nearly full (81 %); delete the stream a\\x0ab']);
+    assert.deepEqual(stdout.match(/nearly full.*/g), ['nearly full (81%); delete the stream a\\x0ab']);
     assert.match(stdout, /^group events: streams are filling the store with 3 MB of log, and the oldest is a\\x0ab$/m);
   });
 

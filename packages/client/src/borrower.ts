@@ -100,7 +100,7 @@ export class Borrower {
     }
   }
 
-  /** Returns the answer as JSON. The response stays open during the loan, so that the node notices at once if this process dies. */
+  /** Returns the answer as JSON. The response stays open during the loan, so that the node notices immediately if this process dies. */
   async #request(loan: Loan, terms: Terms): Promise<string> {
     const { streamPrefix, machines, partitions } = this.#wanted;
     // A local read includes this client's last save, and spares a backlog one round of messages between the nodes for each batch.

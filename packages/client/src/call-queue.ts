@@ -1,4 +1,4 @@
-// A queue of calls. Those that wait at the same time share a request, and only a limited number of requests run at once.
+// A queue of calls. Those that wait at the same time share a request, and only a limited number of requests run concurrently.
 import { Call, type CallContext, type NewCall, pauseMsAfter } from './call.js';
 import { isAboutNode, isOutage, PaxmeshError } from './errors.js';
 import type { TimeLimits } from './nodes.js';
@@ -25,7 +25,7 @@ export type Send<Sent, Result> = (
 export type Gate = () => Promise<boolean>;
 
 interface QueueLimits {
-  /** How many requests run at once. */
+  /** How many requests run concurrently. */
   readonly requestsMax: number;
   /** How many calls share one. */
   readonly callsMax: number;

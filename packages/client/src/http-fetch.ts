@@ -1,4 +1,4 @@
-// A small `fetch` based on node:http. The one in Node.js needs twice the processor time for a small request, and some
+// A small `fetch` based on node:http. The one in Node.js needs twice the CPU time for a small request, and some
 // frameworks replace it with one that caches.
 import { type Fetch, NOT_CONNECTED } from './exchange.js';
 import { builtinModule } from './platform.js';

@@ -16,7 +16,7 @@ export interface Request {
   readonly body?: string | Uint8Array | undefined;
   /** How long the node may wait before it answers. */
   readonly waitMs?: number | undefined;
-  /** For a stream that the node ends by itself, unlike a feed: how long it can be silent. */
+  /** How long a stream can be silent, if it's one that the node ends, unlike a feed. */
   readonly silenceMs?: number;
   /** It must not wait for other requests of this client. */
   readonly isUrgent?: boolean;

@@ -110,7 +110,7 @@ export class Placements {
       .slice(0, count);
     for (const tier of [up.filter((id) => withOwnMachines.includes(id)), up, all]) ids = planner.fill(ids, count, tier);
     if (ids.length === count) return ids;
-    const detail = `only ${ids.length} of the servers can carry the group, not ${count}; add servers, or ask for fewer members`;
+    const detail = `only ${ids.length} of the servers can host the group, not ${count}; add servers, or ask for fewer members`;
     throw new PaxmeshError('invalid-request', detail);
   }
 

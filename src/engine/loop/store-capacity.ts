@@ -330,7 +330,7 @@ export class StoreCapacity {
     if (this.free <= 0) return this.explain(group);
     if (this.#measured.keptBytes >= NEGLIGIBLE_SHARE * total) {
       const percent = Math.floor(100 * (1 - free / total));
-      return `the store is nearly full (${percent} %): only ${this.#freeText} are left, and kept values aren't deleted to make space; ${this.remedies(group)}`;
+      return `the store is nearly full (${percent}%): only ${this.#freeText} are left, and kept values aren't deleted to make space; ${this.remedies(group)}`;
     }
     if (!isShort) return null;
     return `the store is nearly full: only ${this.#freeText} are left, so old changes of keys, locks and other state are deleted early; ${this.#addSpaceAdvice}`;

@@ -105,7 +105,7 @@ export class RemoteGroup implements ProgramGroup {
     };
     this.members = {
       ...remote('members', 'add', 'update', 'remove', 'replace', 'readmit', 'resize'),
-      move: () => Promise.reject(new PaxmeshError('not-a-member', `this node does not carry the group ${name}`)),
+      move: () => Promise.reject(new PaxmeshError('not-a-member', `this node does not host the group ${name}`)),
       list: () => this.#snapshot.members,
     };
     this.master = {

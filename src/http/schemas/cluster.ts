@@ -20,7 +20,7 @@ const Protocol = Type.Object(
       description: 'Time until this node would switch the cluster to it; null if it is in use, or a node lacks it',
     }),
   },
-  { description: 'How far an upgrade has come. After the switch, no node can go back to an earlier protocol' },
+  { description: 'The progress of an upgrade. After the switch, no node can go back to an earlier protocol' },
 );
 
 export const Cluster = Type.Object(
@@ -41,7 +41,7 @@ export const Cluster = Type.Object(
         eventLoopDelayMs: Type.Unsafe<number | null>({
           type: ['number', 'null'],
           minimum: 0,
-          description: 'Longest time in the last second that work waited for the event loop; null at the start',
+          description: 'Longest event loop delay in the last second; null at startup',
         }),
         state: Type.Unsafe<Static<typeof StateSize> | null>({ ...StateSize, type: ['object', 'null'] }),
         groups: Type.Array(GroupReport),

@@ -13,7 +13,7 @@ export const Problem = Type.Object(
     type: Type.String({ description: 'Path on this node that describes the code' }),
     title: Type.String(),
     status: Type.Integer({ minimum: 400, maximum: 599 }),
-    detail: Type.String({ description: 'What happened and what to do, for people' }),
+    detail: Type.String({ description: 'A human-readable description of what happened and what to do' }),
     code: Type.String({ enum: [...ERROR_CODES], description: 'For programs' }),
     outcome: Type.String({
       enum: ['none', 'unknown', 'committed'],

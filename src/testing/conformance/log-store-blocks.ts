@@ -54,14 +54,14 @@ export function blockSuite(test: RegisterTest, world: StoreWorld): void {
     const medium = await world.medium();
     const store = await world.opened(medium);
     await store.putBlock('main', 'c', 0, bytesOf('the first and longer one'));
-    await store.putBlock('main', 'c', 1, bytesOf('neighbour'));
+    await store.putBlock('main', 'c', 1, bytesOf('neighbor'));
     await store.putBlock('main', 'c', 0, bytesOf('second'));
     assert.equal(await blockOf(store, 'main', 'c', 0), 'second');
     const next = await world.restarted(store, medium);
     assert.equal(await blockOf(next, 'main', 'c', 0), 'second');
     await next.putBlock('main', 'c', 0, bytesOf('third'));
     assert.equal(await blockOf(next, 'main', 'c', 0), 'third');
-    assert.equal(await blockOf(next, 'main', 'c', 1), 'neighbour');
+    assert.equal(await blockOf(next, 'main', 'c', 1), 'neighbor');
   });
 
   test('blocks belong to their group and checkpoint', async () => {

@@ -197,7 +197,7 @@ export function logStoreSuite(register: RegisterTest, newMedium: () => Promise<M
     assert.deepEqual((await young.load('main')).damage, []);
   });
 
-  // The engine reopens after every failure, also after one that has nothing to do with the fence, such as a server
+  // The engine reopens after every failure, even one that has nothing to do with the fence, such as a server
   // that was restarted: found in the simulator, where an older process took the store back from the newer one.
   test('a fenced process cannot reopen the store', async () => {
     const medium = await freshMedium();

@@ -181,12 +181,12 @@ export function transportSuite(register: RegisterTest, newWorld: () => Promise<T
   });
 
   test('a node that is not in its peer list can link to it', async () => {
-    const [a, stranger] = [await start('a'), await start('z')];
-    stranger.transport.setPeers([a.address]);
-    await world.until('both know', () => a.heard.linked.has('z') && stranger.heard.linked.has('a'));
+    const [a, outsider] = [await start('a'), await start('z')];
+    outsider.transport.setPeers([a.address]);
+    await world.until('both know', () => a.heard.linked.has('z') && outsider.heard.linked.has('a'));
     a.transport.send('z', 'main', ask(7));
     a.transport.flush();
-    await world.until('it has arrived', () => stranger.heard.opens('a').length === 1);
+    await world.until('it has arrived', () => outsider.heard.opens('a').length === 1);
   });
 
   test('a peer that both were told to forget is disconnected', async () => {

@@ -44,7 +44,7 @@ const groupRoutes: FastifyPluginAsync = async (app) => {
     query: Type.Object({
       confirm: Type.Optional(Type.String({ description: 'Repeat the name of the group' })),
     }),
-    answers: { 200: ['As it was', 'GroupStatus'] },
+    answers: { 200: ['The group before its removal', 'GroupStatus'] },
     problems: [400, 404, 422, 503, 504],
     config: { staysHere: true },
     handler: async (request) => {

@@ -15,7 +15,7 @@ const traceRoutes: FastifyPluginAsync = async (app) => {
     description:
       'Server-Sent Events from all nodes: when each value arrived, was proposed, got its votes, was chosen and was applied. Under load, only a sample.',
     config: { role: 'admin' },
-    answers: { 200: ['Lists of rounds, five a second', EVENTS] },
+    answers: { 200: ['Lists of rounds, five per second', EVENTS] },
     handler: ({ group }, reply) => app.feed.events((closing) => traceFrames(app.node, group.name, closing), reply),
   });
 };
