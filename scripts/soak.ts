@@ -12,12 +12,13 @@ import { runCheck, type Verdict } from './soak/run-check.js';
 
 const USAGE = `usage: npm run soak -- [--minutes N] [--seed N] [--only TEXT] [--without-porcupine] [--list]
 
-Runs both simulators with new seeds, every chaos scenario, the mutants, the explorer, the other versions of Redis, the everyday tests
+Runs both simulators with new seeds, every chaos scenario, the mutants, the explorer, the other versions of Redis, the unit tests
 on a busy machine and the rehearsal of a release. Fails if one of them finds a violation, doesn't finish, or can't be run.
 Needs Linux, root, Go, micromamba, and the programs that ".ci/install --soak" installs.
 
-  --minutes N          length of the pass on two cores (default ${DEFAULT_MINUTES}). Each long life gets a third of any time beyond that,
-                       and the searches get what the other checks leave. Nothing is left out, so a pass takes at least 110 minutes
+  --minutes N          length of the pass on two cores (default ${DEFAULT_MINUTES}). The two soak tests of a cluster (chaos -- life)
+                       each get a third of any time beyond that, and the searches get what the other checks leave. Nothing is
+                       left out, so a pass takes at least 110 minutes
   --seed N             first seed of each search (default: a random one)
   --only TEXT          runs only the checks whose name contains the text
   --without-porcupine  doesn't check the order of the app's calls, so that Go isn't needed

@@ -9,10 +9,10 @@ import { parseCount, parseOptions, print } from './program.js';
 
 const USAGE = `usage: npm run test:busy -- [--runs N] [--loops N] [--nicer N]
 
-Runs "npm test" again and again while other processes use all processors. Prints a line for each run, and each failure in full.
+Runs "npm test" repeatedly while other processes keep all CPU cores busy. Prints a line for each run, and each failure in full.
 
-  --runs N   how often (default 20)
-  --loops N  number of busy processes (default two for each processor)
+  --runs N   number of runs (default 20)
+  --loops N  number of busy processes (default two per core)
   --nicer N  lowers their priority by this much, on a machine that others use (default 0)`;
 
 const NICEST = 19;

@@ -30,13 +30,13 @@ const WORLD_SEEDS_PER_MINUTE = 2;
 /** Consecutive seeds of the world take turns with the workloads, and each soak must reach all of them. */
 const WORLD_SEEDS_MIN = 34;
 const WORLD_MINUTES_MIN = WORLD_SEEDS_MIN / WORLD_SEEDS_PER_MINUTE;
-/** The time in which a long life has each kind of incident once. */
+/** The time that the soak test of a cluster needs to cause each kind of incident once. */
 const LIFE_MINUTES_MIN = 4;
-/** Each of the two long lives gets this part of the time beyond the default length. */
+/** Each of the two soak tests of a cluster gets this part of the time beyond the default length. */
 const LIFE_SHARE = 1 / 3;
 const REDIS_TESTS = ['--no-skips', 'store/redis', 'cluster/redis', 'cluster/fenced', 'cluster/pool'];
 
-/** Some checks have a fixed length. The searches share equally what those and the long lives leave, but each always runs. */
+/** Some checks have a fixed length. The searches share equally what those and the soak tests leave, but each always runs. */
 export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly Check[] {
   const checker = usesPorcupine ? [] : ['--without-porcupine'];
   const fixed: Check[] = [
@@ -100,8 +100,8 @@ export function checksOf({ minutes, seed, usesPorcupine }: Settings): readonly C
   ];
   const lifeMinutes = LIFE_MINUTES_MIN + Math.floor(LIFE_SHARE * Math.max(0, minutes - DEFAULT_MINUTES));
   const lives = [
-    chaos('long life', 'life')(lifeMinutes),
-    chaos('long life of a pool', 'life', ['--pool'])(lifeMinutes),
+    chaos('life: soak test', 'life')(lifeMinutes),
+    chaos('life: soak test of a pool', 'life', ['--pool'])(lifeMinutes),
   ];
   const left = [...fixed, ...lives].reduce((rest, check) => rest - check.minutes, minutes - WORLD_MINUTES_MIN);
   const share = Math.max(SEARCH_MINUTES_MIN, Math.floor((4 * left) / searches.length) / 4 - OVERHEAD_MINUTES);

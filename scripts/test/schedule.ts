@@ -32,7 +32,7 @@ export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string,
   const shared = files.filter(({ isAlone, isLong }) => !isAlone && !isLong);
   const secondsEach = sumOf(shared, 'seconds') / PROCESSES_MAX;
 
-  /** Keeps neighbours together, because they run the same code. */
+  /** Keeps neighbors together, because they run the same code. */
   const divide = (group: readonly TestFile[]): TestFile[][] => {
     const seconds = sumOf(group, 'seconds');
     const parts = Array.from({ length: Math.max(1, Math.round(seconds / secondsEach) || 0) }, (): TestFile[] => []);
@@ -60,7 +60,7 @@ export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string,
 
 /**
  * Starts the batches in their order. The shared ones are meant to run side by side, but a long one waits until the others
- * leave processor time unused, because real nodes lose their leases on an overloaded machine. The recorded times alone don't show
+ * leave CPU time unused, because real nodes lose their leases on an overloaded machine. The recorded times alone don't show
  * that, because they might come from a faster one.
  */
 export async function runBatches(

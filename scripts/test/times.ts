@@ -11,7 +11,7 @@ const TICKS_PER_SECOND = 100;
 
 export interface Time {
   readonly seconds: number;
-  /** Processor time. On Linux, it includes the processes that were started and have ended. */
+  /** CPU time. On Linux, it includes the processes that were started and have ended. */
   readonly cpuSeconds: number;
 }
 

@@ -43,7 +43,7 @@ export interface Operation extends Details {
   readonly kind: Kind;
   readonly of: string;
   readonly call: number;
-  /** Missing if nobody knows whether it took effect. */
+  /** Missing if it is unknown whether it took effect. */
   readonly return?: number;
 }
 

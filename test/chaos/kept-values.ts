@@ -25,7 +25,7 @@ const FAULTS = ['kill', 'full disks', 'empty disks', 'new servers', 'restore'] a
 type Fault = (typeof FAULTS)[number];
 
 export const values = scenario({
-  summary: 'does everything to a cluster that has ever lost values of the log',
+  summary: 'causes every fault that has ever made a cluster lose values of its log',
   description: `Writes plain values and streams to two groups on three servers. One group trims its log all the time, and the other keeps all.
 Meanwhile servers are killed, get empty disks or are replaced one after the other, disks fill up, and the cluster is restored from
 a backup. After each round, every server must return every acknowledged value that the retention keeps. A store is a tmpfs, which
@@ -256,7 +256,7 @@ class Trial {
   }
 }
 
-/** Looks rarely and waits long, because the machine may have other work. */
+/** Polls rarely and waits long, because the machine may have other work. */
 function waitFor(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
   return eventually(what, async () => (await holds()) || pause(LOOK_MS).then(() => false), WAIT_MS);
 }

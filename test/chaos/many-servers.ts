@@ -239,7 +239,7 @@ class Trial {
       ];
       return ill.length === 0;
     };
-    await eventually('all groups are well', isWell, HEALING_MS).catch((error: Error) => {
+    await eventually('all groups are healthy', isWell, HEALING_MS).catch((error: Error) => {
       throw new Error(`${error.message}; not ${ill.join(', ')}`);
     });
   }

@@ -13,7 +13,7 @@ const OPTIONS = {
     parse: (name: string, text: string) =>
       Number(text) > 0 ? Number(text) : fail(`--${name} must be a number above 0, not ${text}`),
   },
-  thinkMs: count('pause of each client between its calls, for a machine that has other work'),
+  thinkMs: count('think time of each client between its calls, for a machine that has other work'),
   store: {
     placeholder: STORE_KINDS.join('|'),
     help: 'where the nodes keep their logs; with redis, each node has its own server',

@@ -57,9 +57,9 @@ or set aside exactly once, each stream must stay in order, and a frozen worker m
         repeat(10_000, () => harmServer(cluster, cluster.nodes, random, run)),
       ]);
       await cluster.untilReady();
-      const patient = new Paxmesh({ urls, timeoutMs: 60_000 });
-      await jobs.verify(patient);
-      await jobs.verifyTakeover(patient, async () => assert.ok((await nextBatch())?.kill('SIGSTOP')));
+      const verifier = new Paxmesh({ urls, timeoutMs: 60_000 });
+      await jobs.verify(verifier);
+      await jobs.verifyTakeover(verifier, async () => assert.ok((await nextBatch())?.kill('SIGSTOP')));
       run.count(jobs.counts);
     };
     for (let count = 0; count < 4; count++) startWorker();

@@ -97,7 +97,7 @@ export class Run {
     this.#round = 0;
   }
 
-  /** Resources are closed in reverse order, also after a violation. */
+  /** Resources are closed in reverse order, even after a violation. */
   use(resource: Resource): void {
     this.#resources.push(resource);
   }

@@ -9,7 +9,7 @@ import { Volume } from './volume.js';
 export const STORE_KINDS = ['embedded', 'redis'] as const;
 export type StoreKind = (typeof STORE_KINDS)[number];
 
-/** Memory that a full Redis has left. The large values of the clients use it up at once. */
+/** Memory that a full Redis has left. The large values of the clients use it up immediately. */
 const SPARE_BYTES = 1024 * 1024;
 
 interface Store {
@@ -65,7 +65,7 @@ export class Stores {
     this.#of(id).server?.signal('SIGSTOP');
   }
 
-  /** Closes the connections of the node while its commands are under way. */
+  /** Closes the connections of the node while its commands are in flight. */
   async disconnectRedis(id: string): Promise<void> {
     await this.#ask(id, (redis) => redis.call('CLIENT', 'KILL', 'TYPE', 'normal', 'SKIPME', 'yes'));
   }
@@ -80,7 +80,7 @@ export class Stores {
   /** Nodes whose power was cut must have ended. */
   async heal(): Promise<void> {
     for (const { volume, server } of this.#stores.values()) {
-      // Redis ends by itself when it cannot write to its disk.
+      // Redis exits when it cannot write to its disk.
       if (volume?.hasPower === false) await server?.kill();
       volume?.restorePower();
       volume?.makeRoom();

@@ -141,7 +141,7 @@ export class Trial {
     };
   }
 
-  /** Causes the faults, ends them and verifies the history. Returns the longest time without an acknowledgement, in milliseconds. */
+  /** Causes the faults, ends them and verifies the history. Returns the longest time without an acknowledgment, in milliseconds. */
   async round(faults: readonly Fault[]): Promise<number> {
     const { urls } = this.cluster;
     const clients = { urls, clients: 3, timeoutMs: 1000, thinkMs: this.#options.thinkMs };
@@ -260,7 +260,7 @@ export class Trial {
     for (const [id, offset] of Object.entries(CLOCK_OFFSETS)) this.#clocks.get(id)?.set(offset);
     for (const node of this.cluster.nodes) {
       if (this.#killed.has(node)) await node.untilExit();
-      else assert.ok(node.isRunning, `${node.id} has ended by itself: ${node.stderr}`);
+      else assert.ok(node.isRunning, `${node.id} exited unexpectedly: ${node.stderr}`);
       node.thaw();
     }
     this.#killed.clear();

@@ -119,7 +119,7 @@ export class ValueHistory {
     this.#totals.afterBackups += before - this.length;
   }
 
-  /** Compares all that the retention keeps on each node. No write may be under way. Returns false if a node can't answer yet. */
+  /** Compares all that the retention keeps on each node. No write may be in flight. Returns false if a node can't answer yet. */
   async compare(urls: readonly string[]): Promise<boolean> {
     let first = 0;
     for (const url of urls) {

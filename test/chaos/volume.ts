@@ -7,7 +7,7 @@ import { join } from 'node:path';
 const BYTES = 768 * 1024 * 1024;
 
 const DETACH_LOOK_MS = 50;
-const DETACH_LOOKS_MAX = 600;
+const DETACH_CHECKS_MAX = 600;
 
 /** EXT4_IOC_SHUTDOWN without flushing the journal: after it nothing reaches the device. */
 const SHUT_DOWN = `
@@ -60,7 +60,7 @@ export class Volume {
     this.#hasPower = false;
   }
 
-  /** Must be called when no process uses the volume any more. */
+  /** Must be called after all processes have stopped using the volume. */
   restorePower(): void {
     if (this.#hasPower) return;
     this.#unmount();
@@ -87,8 +87,8 @@ export class Volume {
     run('umount', this.directory);
     this.#isMounted = false;
     // Mount namespaces of other programs may hold a copy of the mount. A new mount would share its state, and have no power.
-    for (let looks = 0; this.#isAttached; looks++) {
-      if (looks === DETACH_LOOKS_MAX) throw new Error(`${this.#image} is still in use by another mount namespace`);
+    for (let checks = 0; this.#isAttached; checks++) {
+      if (checks === DETACH_CHECKS_MAX) throw new Error(`${this.#image} is still in use by another mount namespace`);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, DETACH_LOOK_MS);
     }
   }

@@ -48,9 +48,9 @@ describe('the dashboard of paxmesh dev', () => {
     const paused = await node(() => undefined);
     const up = await node((_request, response) => response.end('up'));
     const url = await behind(paused, up);
-    const impatient = get(url, { agent: false }).on('error', () => undefined);
+    const aborted = get(url, { agent: false }).on('error', () => undefined);
     await once(servers.at(-2) as Server, 'request');
-    impatient.destroy();
+    aborted.destroy();
     await until('the other node answers', () =>
       ask(url, {}, AbortSignal.timeout(1000)).then(
         (answer) => answer === 'up',

@@ -1,4 +1,4 @@
-// A program goes on running while its cluster is replaced by a new one at the same address.
+// A program keeps running while its cluster is replaced by a new one at the same address.
 import assert from 'node:assert/strict';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import { Cluster } from '../cluster/cluster.js';

@@ -1,4 +1,4 @@
-// Puts a TCP proxy in front of each node of a test. It reads the id of the dialling node from the mesh handshake, so that each
+// Puts a TCP proxy in front of each node of a test. It reads the id of the dialing node from the mesh handshake, so that each
 // direction between two nodes can be cut alone. Bytes and closes in that direction are held back until the network heals.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';

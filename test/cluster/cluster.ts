@@ -23,7 +23,7 @@ export interface ClusterOptions {
 }
 
 /** The default time limit of calls. A busy machine may stall for longer than the usual five seconds. */
-const PATIENT = { PAXMESH_TIMEOUT_MS: '60000' };
+const LONG_TIMEOUT = { PAXMESH_TIMEOUT_MS: '60000' };
 
 export interface MasterAnswer {
   readonly node: string | null;
@@ -62,7 +62,7 @@ export class Cluster {
           PAXMESH_URL_ADVERTISED: url,
           PAXMESH_STORE: `embedded:${join(directory, id)}`,
         };
-        const settings = { ...PATIENT, ...own, ...env, ...envOf(id) };
+        const settings = { ...LONG_TIMEOUT, ...own, ...env, ...envOf(id) };
         const node = new NodeProcess(id, Number(new URL(url).port), directory, settings, [], program);
         node.wrapper = wrapper;
         cluster.nodes.push(node);
@@ -106,7 +106,7 @@ export class Cluster {
     const own = { PAXMESH_SEEDS: seeds, PAXMESH_STORE: `embedded:${join(this.directory, id)}` };
     // The world has its own ports, so that a run doesn't depend on the runs before it.
     const port = host === null ? await freePort() : Number(new URL((await host.network.allocate(id)).url).port);
-    const node = new NodeProcess(id, port, this.directory, { ...PATIENT, ...own, ...env }, flags);
+    const node = new NodeProcess(id, port, this.directory, { ...LONG_TIMEOUT, ...own, ...env }, flags);
     this.nodes.push(node);
     node.start();
     return node;

@@ -23,7 +23,7 @@ const CARTS = ['event/cart/1', 'event/cart/2', 'event/cart/3'];
 const STREAMS = [JOURNAL, ORDERS, ...CARTS];
 const VALUE_BYTES_MAX = 400;
 /** Longer than any outage. */
-const PATIENCE_MS = 180_000;
+const LONG_TIMEOUT_MS = 180_000;
 const RETRY_MS = 200;
 
 /** An event or a deletion mark, as any reader shows it. */
@@ -70,7 +70,7 @@ export async function through<Result>(
   const closing = new AbortController();
   try {
     return await work(
-      new Paxmesh({ ...options, urls: url, fetch: pinned, timeoutMs: PATIENCE_MS, signal: closing.signal }),
+      new Paxmesh({ ...options, urls: url, fetch: pinned, timeoutMs: LONG_TIMEOUT_MS, signal: closing.signal }),
     );
   } finally {
     closing.abort();
@@ -198,7 +198,7 @@ export class Events {
     ])();
   }
 
-  /** Reads every stream. No write may be under way, here and in the methods that follow. */
+  /** Reads every stream. No write may be in flight, here and in the methods that follow. */
   async readStreams(paxmesh: Paxmesh, who: string, except?: string): Promise<void> {
     for (const stream of STREAMS) if (stream !== except) await this.#read(paxmesh, who, stream);
   }
@@ -245,7 +245,7 @@ export class Events {
       for await (const value of paxmesh.stream(stream).watch({ from, signal }))
         if (shown.push({ ...value, stream }) >= due.length) return;
     };
-    await this.#mustWork(reader, withPatience(watch));
+    await this.#mustWork(reader, withTimeout(watch));
     this.#compare(reader, shown, due);
   }
 
@@ -259,7 +259,7 @@ export class Events {
         if (instanceId >= (due.at(-1)?.commit?.instanceId ?? 0)) return;
       }
     };
-    await this.#mustWork(reader, withPatience(follow));
+    await this.#mustWork(reader, withTimeout(follow));
     const isEarly = typeof from === 'number' && (shown[0]?.instanceId ?? from) < from;
     this.#check(!isEarly, `${UNCHANGED}: ${reader} begins at ${shown[0]?.instanceId}`);
     return this.#compare(reader, shown, due);
@@ -332,8 +332,8 @@ export class Events {
   async #consume(paxmesh: Paxmesh, consumer: PausedConsumer, size: number, isDone: () => boolean): Promise<boolean> {
     const { name, streamPrefix, handled } = consumer;
     const done = new AbortController();
-    const consume = (patience: AbortSignal): Promise<void> => {
-      const signal = AbortSignal.any([patience, done.signal]);
+    const consume = (timeout: AbortSignal): Promise<void> => {
+      const signal = AbortSignal.any([timeout, done.signal]);
       const options = {
         streamPrefix,
         batchSize: Math.min(size, 1000),
@@ -346,7 +346,7 @@ export class Events {
       });
     };
     try {
-      await withPatience(consume);
+      await withTimeout(consume);
     } catch (error) {
       if (!isPaxmeshError(error, 'instance-trimmed')) throw error;
       const hasLost = this.#all.some((event) => event.isDead && event.stream.startsWith(streamPrefix));
@@ -370,7 +370,7 @@ function contentOf({ stream, revision, instanceId, time, value, metadata, delete
 }
 
 async function insist<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  for (const until = performance.now() + PATIENCE_MS; ; await pause(RETRY_MS)) {
+  for (const until = performance.now() + LONG_TIMEOUT_MS; ; await pause(RETRY_MS)) {
     try {
       return await attempt();
     } catch (error) {
@@ -380,8 +380,8 @@ async function insist<Result>(attempt: () => Promise<Result>): Promise<Result> {
 }
 
 /** Ends a reader that waits for an event that never comes. */
-async function withPatience(read: (signal: AbortSignal) => Promise<void>): Promise<void> {
-  const patience = new AbortController();
-  const timer = setTimeout(() => patience.abort(), PATIENCE_MS);
-  await read(patience.signal).finally(() => clearTimeout(timer));
+async function withTimeout(read: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), LONG_TIMEOUT_MS);
+  await read(timeout.signal).finally(() => clearTimeout(timer));
 }

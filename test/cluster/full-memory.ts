@@ -7,7 +7,7 @@ import { Cluster } from './cluster.js';
 import { eventually } from './node-process.js';
 
 const CLIENTS = 6;
-/** Calls that each client has under way. */
+/** Calls that each client has in flight. */
 const CALLS = 10;
 const BULK_LINES = 500;
 /** Refusals of a full or busy node. Nothing else may happen. */

@@ -11,7 +11,7 @@ const BAD_KINDS = ['throws', 'hangs', 'is refused', 'crashes'] as const;
 const BAD_EVERY = 30;
 const BATCH_TIMEOUT_MS = 1500;
 /** Enough for the longest pause after a failure, and for the bad jobs behind it. */
-const PATIENT = { timeoutMs: 300_000 };
+const LONG_TIMEOUT = { timeoutMs: 300_000 };
 /** A frozen worker is replaced within ten seconds, and can have asked for one more batch before it froze. */
 const TAKEOVER_MS = 25_000;
 
@@ -83,7 +83,7 @@ export class Jobs {
 
   /** Must be called when all faults and writers have ended. */
   async verify(paxmesh: Paxmesh): Promise<void> {
-    await this.#reach(paxmesh, PATIENT.timeoutMs);
+    await this.#reach(paxmesh, LONG_TIMEOUT.timeoutMs);
     const counts = { jobs: 0, 'bad jobs': 0, 'good jobs set aside': 0 };
     for (const stream of STREAMS) {
       const { values: jobs } = await paxmesh.stream<Job>(stream).read();

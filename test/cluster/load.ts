@@ -32,7 +32,7 @@ export interface LoadOptions {
 const DRAINING_MS = 1000;
 /** Time that an answer may take beyond the time limit of its call, because the machine may be busy. */
 const ANSWER_MS = 30_000;
-/** The same for the clients of a load, which go on to the next value or node when one stalls. */
+/** The same for the clients of a load, which move on to the next value or node when one stalls. */
 const NEXT_MS = 3000;
 /** In the simulated world, time passes more slowly the more clients do. */
 const WORLD_THINK_MS = 25;
@@ -103,7 +103,7 @@ export class Load {
     return this.calls.filter((call) => call.outcome.type === type);
   }
 
-  /** Waits for `count` more acknowledgements, so that a fault happens under load. */
+  /** Waits for `count` more acknowledgments, so that a fault happens under load. */
   async progress(count: number, by?: string): Promise<void> {
     const seen = () => this.acknowledged.filter(({ outcome }) => by === undefined || outcome.by === by).length;
     const wanted = seen() + count;
@@ -111,7 +111,7 @@ export class Load {
     while (seen() < wanted) {
       if (performance.now() > until) {
         const last = this.calls.slice(-5).map(({ outcome }) => JSON.stringify(outcome));
-        throw new Error(`no ${count} further acknowledgements in ${READY_MS} ms; the last answers: ${last.join(' ')}`);
+        throw new Error(`no ${count} further acknowledgments in ${READY_MS} ms; the last answers: ${last.join(' ')}`);
       }
       await pause(10);
     }

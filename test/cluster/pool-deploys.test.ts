@@ -15,12 +15,12 @@ const failuresOf = (load: Load) => load.calls.filter(({ outcome }) => outcome.ty
 for (const nodes of [3, 1]) {
   test(`no write fails while the processes of ${nodes} nodes are replaced, one by one and together`, async (t) => {
     const pool = await poolOf(t, nodes);
-    const patient = { PAXMESH_TIMEOUT_MS: '20000' };
-    const urls = urlsOf(await pool.start(nodes, patient));
+    const longTimeout = { PAXMESH_TIMEOUT_MS: '20000' };
+    const urls = urlsOf(await pool.start(nodes, longTimeout));
     const load = loadOn(t, urls);
     const replace = async (old: readonly NodeProcess[]): Promise<void> => {
       const staying = urls.filter((url) => !urlsOf(old).includes(url));
-      urls.splice(0, urls.length, ...staying, ...urlsOf(await pool.start(old.length, patient)));
+      urls.splice(0, urls.length, ...staying, ...urlsOf(await pool.start(old.length, longTimeout)));
       await load.progress(10);
       for (const { status } of await Promise.all(old.map((each) => each.stop()))) assert.equal(status, 0);
     };

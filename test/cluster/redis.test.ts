@@ -88,7 +88,7 @@ test('inspect does not disturb a running node, and recover refuses to change its
   };
   const before = await epoch();
   const load = keep(new Load({ urls: cluster.urls }));
-  // Writes that are under way must not be reported as damage.
+  // In-flight writes must not be reported as damage.
   for (let look = 0; look < 2; look++) {
     await load.progress(50);
     const { status, stdout, stderr } = await paxmesh(['inspect', ...store, '--check']);

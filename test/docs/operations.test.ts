@@ -18,7 +18,7 @@ const PORTS = 30;
 /** Commands that change nothing are repeated until they print what the page shows, as a reader would do. */
 const ONLY_READS = /^(paxmesh (members|master|status)|curl \S+)$/;
 
-/** The nodes that run, by id. "paxmesh serve" goes on in the background, and takes the place of a node with the same id. */
+/** The nodes that run, by id. "paxmesh serve" keeps running in the background, and takes the place of a node with the same id. */
 class Nodes {
   readonly #running = new Map<string, { readonly child: ChildProcess; readonly ended: Promise<unknown> }>();
   readonly #directory: string;

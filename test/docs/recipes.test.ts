@@ -47,7 +47,7 @@ describe('the recipes', { concurrency: true }, () => {
 
   after(async () => {
     stop.abort();
-    // Those of a failed test go on.
+    // The programs of a failed test are still running.
     for (const programs of Programs.all) programs.killAll();
     await cluster.close();
     await rm(project, { recursive: true, force: true });

@@ -8,7 +8,7 @@ import { watched } from '../children.js';
 export interface Example {
   readonly command: string;
   readonly output: string;
-  /** The output ends in "^C": the command goes on until it is interrupted. */
+  /** The output ends in "^C": the command runs until it is interrupted. */
   readonly isInterrupted: boolean;
 }
 
@@ -68,7 +68,7 @@ export class Shell {
     this.#bash = watched(spawn('bash', { ...options, stdio: 'pipe' }));
   }
 
-  /** Returns the output of a command that ends by itself. */
+  /** Returns the output of a command that exits on its own. */
   run(command: string): Promise<string> {
     const end = `end-of-output-${Math.random()}`;
     const output = outputUntil(this.#bash, (text) => text.includes(end));

@@ -1,4 +1,4 @@
-// How soon a group goes on without its master. Groups of three to seven nodes with clocks that are 5 % wrong, over many seeds.
+// How soon a group recovers from the loss of its master. Groups of three to seven nodes with clocks that are off by 5%, over many seeds.
 // only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

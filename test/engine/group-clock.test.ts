@@ -25,7 +25,7 @@ class Nodes {
     for (const clock of this.#clocks) clock.isRunning = isRunning;
   }
 
-  /** The others in `present` vote, and hear at once that the value was chosen. The rest learns it when it proposes. */
+  /** The others in `present` vote, and hear immediately that the value was chosen. The rest learns it when it proposes. */
   propose(node: number, present: readonly number[], commitMs = 0): void {
     this.#catchUp(node);
     const clock = this.#of(node);
@@ -104,7 +104,7 @@ test('many entries, slow ones and rival proposers hardly slow the group’s time
   const nodes = new Nodes([1, 1, 1]);
   nodes.propose(0, [1, 2]);
   for (let count = 0; count < 10_000; count++) nodes.propose(0, [1, 2], 0.3);
-  assert.ok(nodes.timeAt(0) > 2800, 'thousands a second');
+  assert.ok(nodes.timeAt(0) > 2800, 'thousands per second');
   const before = nodes.timeAt(0);
   for (let count = 0; count < 10; count++) nodes.propose(0, [1, 2], 1000);
   assert.ok(nodes.timeAt(0) - before > 9500, 'a second each');

@@ -1,4 +1,4 @@
-// A request whose idempotency key is under way already gets the answer of the first one, on any node.
+// A request whose idempotency key is already in flight gets the answer of the first one, on any node.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PaxmeshError } from '../../src/engine/errors.js';

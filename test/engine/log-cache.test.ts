@@ -29,8 +29,8 @@ async function log(): Promise<LogCache> {
 
 test('entries that are never written to the store stay in memory until they are trimmed', async () => {
   // Found by a simulated seed (303053, short-log): a node with a damaged checkpoint over a trimmed log was taught from
-  // the beginning by a peer that still had it, while another checkpoint was being read; afterwards the log did not have
-  // it any more, and the group was halted there. Mutation: evict without looking at `unstoredBelow`.
+  // the beginning by a peer that still had it, while another checkpoint was being read; afterwards the log no longer had
+  // it, and the group was halted there. Mutation: evict without looking at `unstoredBelow`.
   const recent = await log();
   recent.begin(0, 0, 9);
   for (let instance = 0; instance < 2 * RECENT_ENTRIES_MAX; instance++) {

@@ -51,11 +51,11 @@ test('a cluster whose machines are all replaced every day writes for a month, an
     }
   })();
 
-  /** Looks only now and then, because that costs more than the cluster itself. */
+  /** Checks only now and then, because that costs more than the cluster itself. */
   const untilRoles = async (at: NodeId, role: Role, ids: readonly NodeId[]): Promise<void> => {
     const hasRole = (id: NodeId) => memberOf(cluster.node(at).main.tracker.current, id)?.role === role;
-    for (let looks = 0; !ids.every(hasRole); looks++) {
-      assert.ok(looks < 100, `${at} does not list ${ids} as ${role}`);
+    for (let checks = 0; !ids.every(hasRole); checks++) {
+      assert.ok(checks < 100, `${at} does not list ${ids} as ${role}`);
       await cluster.run(200);
     }
   };

@@ -37,7 +37,7 @@ test('a node with a copy from before its last votes does not vote, whichever pee
 });
 
 for (const earlierStarts of [0, 2]) {
-  test(`a peer that was away for the last votes recognises an old copy that was started ${earlierStarts} times before`, async () => {
+  test(`a peer that was away for the last votes recognizes an old copy that was started ${earlierStarts} times before`, async () => {
     const cluster = await Cluster.start();
     const { master, others } = cluster;
     const [node = '', away = ''] = others;

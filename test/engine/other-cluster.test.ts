@@ -15,9 +15,9 @@ test('a node of another cluster is disconnected as soon as it reports its cluste
   const { instanceId } =
     (await node.group('main')?.proposals.submit({ machine: 'log', encoding: 'utf8', bytes: Buffer.of(65) })) ?? {};
   assert.equal(typeof instanceId, 'number');
-  const stranger = { id: 'x', store: 'of x' };
+  const outsider = { id: 'x', store: 'of x' };
   const report = (gid: string | null) =>
-    hear.received(stranger, 'main', {
+    hear.received(outsider, 'main', {
       type: 'progress',
       gid,
       lastChosen: 7,

@@ -128,7 +128,7 @@ test('an old node that is down delays the switch for an hour, and stops alone wh
   await write('a');
   await cluster.run(2 * LEASE_MS);
   const votes = cluster.sent.slice(before).filter(({ from, message }) => from === 'c' && message.type === 'accepted');
-  assert.deepEqual(votes, [], 'it may not know the members any more');
+  assert.deepEqual(votes, [], 'it may no longer know the members');
   await assert.rejects(restart('c', 1), TOO_OLD);
   await deploy('c', 2);
   assert.equal(await used(), 2);

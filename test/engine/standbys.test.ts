@@ -1,4 +1,4 @@
-// Nodes that join stand by, and take the slots of voters that stop, die or lose their disks.
+// Nodes that join become standbys, and take the slots of voters that stop, die or lose their disks.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
@@ -125,7 +125,7 @@ test('a server that stops is removed even if the standby only appears after it h
   const [old = '', other = ''] = cluster.others;
   const node = cluster.node(old);
   await cluster.result(node.leave(HANDOVER_MS_MAX));
-  // Delays its last look at the members.
+  // Delays its last check of the members.
   cluster.isLost = ({ to, message }) => to === old && message.type === 'read-index-reply';
   const drained = node.drain(DRAIN_MS_MAX, 10_000);
   await cluster.run(500);

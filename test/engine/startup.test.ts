@@ -102,7 +102,7 @@ test('a variable that a missing entry has set shows that the end of the log is l
 });
 
 test('a variable that the open instance has set does not show a loss', () => {
-  // Found by restarting a whole cluster: every node asked to be re-admitted.
+  // Found by restarting a whole cluster: every node asked to be readmitted.
   const { voting } = startingPoint(stored(record(7, false), [], { master: { version: 3, renewal: 7 } }), null);
   assert.equal(voting, 'now');
 });

@@ -54,9 +54,9 @@ test('a cluster with its own store and network keeps its values when all nodes a
     return apps;
   };
   const first = await start();
-  await first[0]?.paxmesh.kv.put('colour', 'green');
+  await first[0]?.paxmesh.kv.put('color', 'green');
   await Promise.all(first.map((app) => app.close()));
   const second = await start();
-  assert.equal(await second[2]?.paxmesh.kv.get('colour'), 'green');
+  assert.equal(await second[2]?.paxmesh.kv.get('color'), 'green');
   await Promise.all(second.map((app) => app.close()));
 });

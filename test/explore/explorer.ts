@@ -1,5 +1,5 @@
 // Visits every state that a small cluster can reach, nearest first, so the first violation comes with a shortest history.
-// A message may arrive late, repeatedly or never. When a disk has failed, its node goes on until it restarts with what was
+// A message may arrive late, repeatedly or never. When a disk has failed, its node keeps running until it restarts with what was
 // saved: a crash and a failed write look the same to the other nodes.
 import { crc32 } from 'node:zlib';
 import type { NodeId } from '../../src/core/ids.js';

@@ -16,7 +16,7 @@ export interface Disk {
 export interface ExploredNode {
   readonly id: NodeId;
   readonly disk: Disk;
-  /** The disk saves nothing more. What waits for it never leaves, and the node goes on until it restarts. */
+  /** The disk saves nothing more. What waits for it never leaves, and the node keeps running until it restarts. */
   readonly hasFailedDisk: boolean;
   /** What the replica has started from, and its inputs since. */
   readonly start: Disk;

@@ -247,7 +247,7 @@ describe('the mesh and misbehaving peers', () => {
     assert.equal(single.closed, null);
   });
 
-  test('redirects are not followed, and only http and https are dialled', async () => {
+  test('redirects are not followed, and only http and https are dialed', async () => {
     let knocks = 0;
     const trap = createServer((_request, response) => response.end()).on('upgrade', (_request, socket) => {
       knocks++;

@@ -14,7 +14,7 @@ import meshPlugin from '../../src/node/http/mesh.js';
 import { ask, CAPABILITIES, Recorder } from '../../src/testing/conformance/transport.js';
 import { answerTo, UPGRADE } from '../raw-path.js';
 import { until } from '../until.js';
-import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY, STRANGER_CERTIFICATE, STRANGER_KEY } from './certificates.js';
+import { AUTHORITY, NODE_CERTIFICATE, NODE_KEY, OTHER_CERTIFICATE, OTHER_KEY } from './certificates.js';
 import { FRAME_BYTES_MAX } from './mesh-world.js';
 
 interface Served {
@@ -88,7 +88,7 @@ describe('the mesh plugin', () => {
 
   test('a peer without a certificate, or with one of another authority, is closed with 4401', async () => {
     const b = await serve('b', true, cluster);
-    for (const shown of [{}, { cert: STRANGER_CERTIFICATE, key: STRANGER_KEY }]) {
+    for (const shown of [{}, { cert: OTHER_CERTIFICATE, key: OTHER_KEY }]) {
       const socket = new WebSocket(`${b.url.replace('https', 'wss')}/mesh`, { ca: AUTHORITY, ...shown });
       assert.deepEqual(await closeOf(socket), NO_CERTIFICATE);
     }
@@ -126,7 +126,7 @@ describe('the mesh plugin', () => {
 
   test('a server with a certificate of another authority is not used', async () => {
     const b = await serve('b', true, cluster);
-    const a = await serve('a', true, { ...cluster, ca: STRANGER_CERTIFICATE });
+    const a = await serve('a', true, { ...cluster, ca: OTHER_CERTIFICATE });
     a.mesh.setPeers([{ id: 'b', url: b.url }]);
     await until('it says so', () => a.events.some(({ name }) => name === 'mesh-dial-failed'));
     assert.deepEqual([...a.heard.events, ...b.heard.events], []);

@@ -113,11 +113,11 @@ describe('the mesh', () => {
     }
   });
 
-  test('the link that the smaller id has dialled replaces that of the larger id', async () => {
+  test('the link that the smaller id has dialed replaces that of the larger id', async () => {
     const [a, b] = [await start('a'), await start('b')];
     b.transport.setPeers([a.address]);
     await linked(a, b);
-    // What b sees when a, the same process, has dialled too.
+    // What b sees when a, the same process, has dialed too.
     const dial = await new RawPeer(b.port).shake({ id: 'a', incarnation: await lifeOf(a) }, 'b');
     raws.push(dial);
     await until('the earlier link is gone', () => !a.transport.isConnected('b'));
@@ -274,7 +274,7 @@ describe('the mesh', () => {
     assert.deepEqual([...a.heard.events, ...x.heard.events], []);
   });
 
-  test('a disconnected node that is not a member is not dialled', async () => {
+  test('a disconnected node that is not a member is not dialed', async () => {
     const [a, b] = [await start('a'), await start('b')];
     b.transport.setPeers([a.address]);
     await linked(a, b);

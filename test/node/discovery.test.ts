@@ -94,10 +94,10 @@ test('a seed that is down is asked again, and the reason is logged once', async 
 
 test('a seed that is this node itself, or is not a node, is not invited', async () => {
   const me = await answering(() => 'me');
-  const stranger = await answering(() => null);
+  const outsider = await answering(() => null);
   const odd = await answering(() => 'Not An Id');
-  const asker = new Asker([me.url, stranger.url, odd.url]);
-  await until('each seed was asked twice', () => [me, stranger, odd].every(({ asked }) => asked.length >= 2));
+  const asker = new Asker([me.url, outsider.url, odd.url]);
+  await until('each seed was asked twice', () => [me, outsider, odd].every(({ asked }) => asked.length >= 2));
   assert.deepEqual(asker.invited, []);
   assert.equal(asker.events.filter((event) => event.endsWith('not a Paxmesh node')).length, 2);
 });

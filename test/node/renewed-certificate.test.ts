@@ -8,15 +8,15 @@ import { test } from 'node:test';
 import { connect, createServer } from 'node:tls';
 import { Certificates } from '../../src/node/certificates.js';
 import { loadTls } from '../../src/node/config/parsers.js';
-import { NODE_CERTIFICATE, NODE_KEY, STRANGER_CERTIFICATE, STRANGER_KEY } from '../net/certificates.js';
+import { NODE_CERTIFICATE, NODE_KEY, OTHER_CERTIFICATE, OTHER_KEY } from '../net/certificates.js';
 
 test('new connections get a renewed certificate', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'paxmesh-tls-'));
   const paths = { cert: join(directory, 'cert.pem'), key: join(directory, 'key.pem'), ca: null };
   const write = (cert: string, key: string) => Promise.all([writeFile(paths.cert, cert), writeFile(paths.key, key)]);
-  await write(STRANGER_CERTIFICATE, STRANGER_KEY);
+  await write(OTHER_CERTIFICATE, OTHER_KEY);
   const certificates = new Certificates(loadTls(paths), () => {});
-  const server = createServer({ cert: STRANGER_CERTIFICATE, key: STRANGER_KEY }, (socket) => socket.end());
+  const server = createServer({ cert: OTHER_CERTIFICATE, key: OTHER_KEY }, (socket) => socket.end());
   t.after(async () => {
     certificates.close();
     server.close();

@@ -1,4 +1,4 @@
-// Bodies that are under way take no more memory than there is for them.
+// In-flight bodies stay within the memory that is reserved for them.
 // only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// Finds mutants that have lost their code at once, without running them.
+// Finds mutants whose target code has changed, without running them.
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';

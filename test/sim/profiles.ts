@@ -438,7 +438,7 @@ const WITHOUT_EVENTS = {
     saveMs: random.between(0.5, 8),
     powerCutEveryMs: random.between(200, 900),
   }),
-  // One node reads damaged records when it starts. It learns them again, or must not vote any more.
+  // One node reads damaged records when it starts. It learns them again, or must stop voting.
   'damaged-log': (swarm, random) => ({
     ...swarm,
     nodes: random.next() < 0.7 ? 3 : 5,

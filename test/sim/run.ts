@@ -122,7 +122,7 @@ function printTotals(): void {
   const { user, system } = process.cpuUsage();
   const rate = Math.round((seeds / ((user + system) / 1e6)) * 60);
   const hours = (totals.virtualMs / 3_600_000).toFixed(1);
-  print(`${seeds} seeds, ${failed} failed, in ${seconds.toFixed(0)} s (${rate} per minute of processor time)`);
+  print(`${seeds} seeds, ${failed} failed, in ${seconds.toFixed(0)} s (${rate} per minute of CPU time)`);
   print(
     `  ${hours} simulated hours, ${totals.events} events, ${totals.instances} instances, ${totals.installs} installed checkpoints`,
   );

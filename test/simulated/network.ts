@@ -279,7 +279,7 @@ export class SimNetwork {
     let latest = 0;
     for (const { from, to } of pair.directions) {
       const transport = this.#transports.get(to);
-      // Mostly at once, because the connection is reset. Sometimes only when heartbeats are missing.
+      // Usually immediately, because the connection is reset. Sometimes only when heartbeats are missing.
       const noticed = this.#random.next() < 0.8 ? this.#random.between(0.1, 5) : this.#random.between(100, 1500);
       latest = Math.max(latest, noticed);
       transport?.clock.schedule(noticed, () => transport.linkDown(from, link));

@@ -31,7 +31,7 @@ async function lastBeforeKill(url: string, what: 'commits' | 'blocks', enough: n
     if (last === enough) child.kill('SIGKILL');
   }
   await ended;
-  if (child.signalCode !== 'SIGKILL') throw new Error(`the child ended by itself after ${last} ${what}`);
+  if (child.signalCode !== 'SIGKILL') throw new Error(`the child exited unexpectedly after ${last} ${what}`);
   return last;
 }
 

@@ -1,4 +1,4 @@
-// Stops a run of commits at one operation of the disk, goes on after a restart, cuts the power somewhere, and checks what is left.
+// Stops a run of commits at one operation of the disk, continues after a restart, cuts the power somewhere, and checks what is left.
 import { setImmediate } from 'node:timers/promises';
 import { Random } from '../../src/core/random.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';

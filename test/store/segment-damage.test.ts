@@ -167,7 +167,7 @@ describe('a frame that is lost as a whole', () => {
     const large = (text: string) => record(0, text.repeat(70_000));
     await store.commit(one('main', large('a')));
     await store.commit(one('main', large('b')));
-    // The next record does not fit any more. It begins a segment that refers to the large record.
+    // The next record no longer fits. It begins a segment that refers to the large record.
     await store.commit(one('main', record(1, 'c'.repeat(150_000))));
     await store.close();
     await lose(directory, 1, 2);

@@ -217,7 +217,7 @@ describe('segments: space', () => {
   });
 });
 
-/** A slow disk that records writes whose bytes changed while they were under way. */
+/** A slow disk that records writes whose bytes changed while they were in flight. */
 class SlowDisk extends MemoryDisk {
   readonly changed: string[] = [];
 

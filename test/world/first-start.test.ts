@@ -8,7 +8,7 @@ import { Cluster } from '../cluster/cluster.js';
 import { pause } from '../cluster/node-process.js';
 import { Simulation } from './index.js';
 
-/** Includes the interval at which the test looks. */
+/** Includes the interval at which the test polls. */
 const START_MS_MAX = 250;
 /** Long enough for the others to try again only every two seconds. */
 const LATE_MS = 5000;

@@ -3,7 +3,7 @@ import { type NodeProcess, pause, READY_MS } from '../cluster/node-process.js';
 import { ENV, Servers } from '../cluster/servers.js';
 import type { Scene, Workload } from './scene.js';
 
-/** Short, because each simulated minute costs processor time. */
+/** Short, because each simulated minute costs CPU time. */
 export const GONE_MS = 2000;
 /** What docs/operations/deploy.md recommends. */
 export const GRACE_MS = 120_000;
@@ -121,7 +121,7 @@ export class Operator {
     return status === 200 ? JSON.parse(text).members : null;
   }
 
-  /** Starts a new server, which stands by unless it has no flags. */
+  /** Starts a new server, which becomes a standby unless it has no flags. */
   async add(id: string, flags: readonly string[] = ['--join']): Promise<NodeProcess> {
     this.tell(`the new server ${id} starts`);
     const node = await this.scene.cluster.join(id, ENV, flags);
@@ -186,7 +186,7 @@ export class Operator {
 
   /** Limits what these servers get from all others, including those that start later. */
   slowDown(ids: Iterable<string>, bytesPerSecond: number): void {
-    this.tell(`the links to ${[...ids].join(' and ')} only carry ${Math.round(bytesPerSecond)} bytes a second`);
+    this.tell(`the links to ${[...ids].join(' and ')} only carry ${Math.round(bytesPerSecond)} bytes per second`);
     for (const to of ids) {
       for (const from of 'abcdef') this.scene.simulation.network.slowDown(from, to, bytesPerSecond);
     }

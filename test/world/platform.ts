@@ -28,7 +28,7 @@ const ITEM_BYTES_MAX = 9;
 /** Error of calculations with fractions. */
 const CLOCK_ERROR_MS = 0.001;
 
-/** Files are read at once, because a read of a real disk takes a real time. Libraries keep these functions, so they always stand there. */
+/** Files are read synchronously, because a real disk takes real time. Libraries keep references to these functions, so they stay installed. */
 let isInstalled = false;
 for (const name of ['readFile', 'readdir', 'stat', 'mkdtemp', 'rm', 'writeFile', 'mkdir'] as const) {
   const real = fs.promises[name] as (...args: unknown[]) => Promise<unknown>;

@@ -25,7 +25,7 @@ export interface Report {
 
 interface RunOptions extends OperationsOptions {
   readonly onRecord?: ((line: string) => void) | undefined;
-  /** Fails when a node works for long in one turn of its event loop. This depends on the processor, so a suspect is run twice. */
+  /** Fails when a node works for long in one turn of its event loop. This depends on the CPU, so a suspect is run twice. */
   readonly watchesTurns?: boolean;
 }
 
@@ -43,7 +43,7 @@ export async function runSeed(
   await runOnce(seed, name, operations, closer);
   const turn = closer.long.find(({ work }) => work.length > 0);
   if (turn === undefined) return report;
-  const message = `${turn.node} does nothing else for ${Math.round(turn.ms)} ms of processor time`;
+  const message = `${turn.node} blocks its event loop for ${Math.round(turn.ms)} ms of CPU time`;
   return { ...report, failure: { message, story: turn.work } };
 }
 

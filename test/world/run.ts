@@ -15,7 +15,7 @@ faults. A seed determines its run. The first seed that breaks a rule prints the 
   --workload NAME   one of ${Object.keys(WORKLOADS).join(', ')}; by default the seed selects it
   --operations N    number of random operations after the workload (default 2)
   --only NAMES      chooses them from these, separated by commas: ${Object.keys(PROCEDURES).join(', ')}
-  --turns           fails when a node does nothing else for 50 ms, and names what it did
+  --turns           fails when a node blocks its event loop for 50 ms, and names what it did
   --keep-going      continues after a failure
   --verbose         prints one line for each seed, with the checksum of its history
   --history         prints all that happens`;
@@ -51,7 +51,7 @@ for (let seed = first; seed < first + count && (failed === 0 || values['keep-goi
   if (values.verbose) {
     const { user, system } = process.cpuUsage();
     print(
-      `${seed} ${workload}: ${report.events} events, ${(report.virtualMs / 1000).toFixed(0)} s, ${((user + system) / 1e6).toFixed(1)} s of processor, ${checksum.toString(16)}`,
+      `${seed} ${workload}: ${report.events} events, ${(report.virtualMs / 1000).toFixed(0)} s, ${((user + system) / 1e6).toFixed(1)} s of CPU time, ${checksum.toString(16)}`,
     );
   }
   if (failure === null) continue;

@@ -51,7 +51,7 @@ export class Scene {
   readonly broken: Promise<never>;
   #break: (error: unknown) => void = () => undefined;
 
-  /** `faults` resolves when the scene is not busy any more and everything is repaired. */
+  /** `faults` resolves when the scene is no longer busy and everything is repaired. */
   constructor(simulation: Simulation, cluster: Cluster, busyMs: number, faults: (scene: Scene) => Promise<void>) {
     this.simulation = simulation;
     this.cluster = cluster;
@@ -86,7 +86,7 @@ export class Scene {
     this.#ended.push(new Promise((done) => this.#start(name, work, done)));
   }
 
-  /** Runs `work` in a process of its own that goes on to the end. */
+  /** Runs `work` in a process of its own that runs to the end. */
   background(name: string, work: Work): void {
     this.#start(name, work, () => undefined);
   }
@@ -155,7 +155,7 @@ export class Scene {
     this.#clients.clear();
   }
 
-  /** Waits until all clients have ended, all faults are repaired and nothing is under way. */
+  /** Waits until all clients have ended, all faults are repaired and nothing is in flight. */
   async quiet(): Promise<void> {
     await this.#faults;
     await Promise.all(this.#ended);

@@ -1,4 +1,4 @@
-// TCP in memory, below node:http, ws and fetch. Bytes arrive late and in order. A cut cable holds them until it is mended. A machine
+// TCP in memory, below node:http, ws and fetch. Bytes arrive late and in order. A cut cable holds them until it is repaired. A machine
 // without power answers nothing, so the other end of a connection does not notice that it is gone.
 import type net from 'node:net';
 import { Duplex } from 'node:stream';
@@ -9,11 +9,11 @@ import type { Machine, Process, ProcessEvent, World } from './time.js';
 
 /** Longest piece that Node.js reads at once. */
 const READ_BYTES = 64 * 1024;
-/** Bytes that may be under way or unread, as in the buffers of a kernel. */
+/** Bytes that may be in flight or unread, as in the buffers of a kernel. */
 const WINDOW_BYTES = 256 * 1024;
 const CONNECT_RETRY_MS = 1000;
 const CONNECT_MS_MAX = 130_000;
-/** Longest time until the system sends again what a mended cable has lost. */
+/** Longest time until the system retransmits what was lost, after a cable is repaired. */
 const RETRANSMISSION_MS = 1000;
 /** A slow link delivers a piece this often. */
 const PIECE_MS = 100;
@@ -161,7 +161,7 @@ export class Network implements ClusterNetwork {
     }
   }
 
-  /** Nothing runs in this world any more. */
+  /** This world has stopped. */
   end(): void {
     for (const socket of this.sockets) forget(socket);
   }
@@ -248,7 +248,7 @@ export class SimulatedSocket extends Duplex {
     network.sockets.add(this);
   }
 
-  /** How long the next bytes are under way. */
+  /** How long the next bytes are in transit. */
   get delayMs(): number {
     return 0.1 - Math.log(1 - this.#random.next()) * 0.1;
   }

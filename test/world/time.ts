@@ -69,7 +69,7 @@ export class Process {
     return this.machine.monotonicMs - this.#startedMs;
   }
 
-  /** Nothing that the process has planned happens any more. */
+  /** Cancels everything that the process has scheduled. */
   kill(): void {
     this.#state = 'dead';
     this.#held = [];

@@ -4,7 +4,7 @@ import { type Profiler, Session } from 'node:inspector';
 import type { Process } from './time.js';
 
 const ROOT = new URL('../../', import.meta.url).href;
-/** Processor time of all threads. A turn should take no more than half of it on any machine. */
+/** CPU time of all threads. A turn should take no more than half of it on any machine. */
 const TURN_MS_MAX = 100;
 const SAMPLE_MICROS = 200;
 /** A function is named when the turn was in it for this share of the time. */

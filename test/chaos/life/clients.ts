@@ -1,4 +1,4 @@
-// The clients of the long life. Most of them wait for the end of every outage, so they know the outcome of their calls.
+// The clients of the soak test. Most of them wait for the end of every outage, so they know the outcome of their calls.
 // The group "archive" keeps its whole log, but the state stays small, so the servers have no reason to need more memory.
 import assert from 'node:assert/strict';
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';

@@ -1,4 +1,4 @@
-// The two deployments of the long life. Each server has its own network namespace, and each node its own store.
+// The two deployments of the soak test. Each server has its own network namespace, and each node its own store.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -28,8 +28,8 @@ const ALARMS =
   /"note":"(?:values-lost|state-differs|log-differs|diverged|invariant-broken|checkpoint-damaged|machine-failed)".*/;
 
 export const life = scenario({
-  summary: 'keeps one cluster under load for hours, and checks that a server that is never restarted does not leak',
-  description: `Runs one cluster without a pause, while clients use the log, keys, locks, state machines with events and timers, streams
+  summary: 'the two-hour soak test: keeps a cluster under load, and checks a server that is never restarted for leaks',
+  description: `The soak test of a cluster. Runs it nonstop while clients use the log, keys, locks, state machines with events and timers, streams
 whose old values are archived, and consumers with and without partitions. Servers are killed and cut off, stores crash, fill up and
 are lost, backups are restored into a second cluster, and deploys are rolled back. Each kind of incident happens at least once, and
 two servers have clocks that run 4% fast and slow. One server, the veteran, is never restarted, because a leak only shows in an old

@@ -1,4 +1,4 @@
-// Measures the veteran throughout the long life, plots the figures, and checks that it doesn't leak.
+// Measures the veteran throughout the soak test, plots the figures, and checks that it doesn't leak.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -33,7 +33,7 @@ const site: Site = {
   },
   group: 'main',
   crew: { group: 'tenant-one', newcomers: [{ id: 'b' }, { id: 'c' }] },
-  // A pool has a fixed number of voters, and readmits its nodes by itself.
+  // A pool has a fixed number of voters, and readmits its nodes automatically.
   refusals: { updateMembers: 'forbidden', readmitMember: 'no-change' },
   // These are real processes, so this only tells the deadline of the request from the one in the settings.
   slackMs: 30_000,

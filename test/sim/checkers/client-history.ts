@@ -197,7 +197,7 @@ export class ClientHistory {
     });
   }
 
-  /** The client has asked what became of the command, or has cancelled it, while it had no attempt under way. */
+  /** The client has asked what became of the command, or has cancelled it, while it had no attempt in flight. */
   onOutcome(entry: CommandRecord, { state, instanceId, index, code }: ProposalState): void {
     const { execution } = entry;
     if (state === 'cancelled') {

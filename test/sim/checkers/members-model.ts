@@ -122,7 +122,7 @@ function unlinked(members: readonly Member[], gone: NodeId): readonly Member[] {
   });
 }
 
-/** The master compares positions five times a second with what it had at the last comparison, by its own clock. */
+/** The master compares positions five times per second with what it had at the last comparison, by its own clock. */
 const KNOWN_MS = 700;
 
 /** Checks that a member gets its vote only after it has caught up with the node that proposes the promotion. */

@@ -1,5 +1,5 @@
 // Runs replicas without an engine, on simulated disks and a simulated network, while the voters change all the time. So membership
-// changes meet crashes, lost messages and rival proposers at many thousands of instances a second. The checker is the one of whole
+// changes meet crashes, lost messages and rival proposers at many thousands of instances per second. The checker is the one of whole
 // clusters.
 import type { GroupId, NodeId } from '../../../src/core/ids.js';
 import { type Member, type Membership, type Role, votersOf } from '../../../src/core/membership.js';

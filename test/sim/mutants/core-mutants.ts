@@ -2,7 +2,7 @@
 import { after, instead, type Mutant, mutant, never, skip, withoutLast } from './mutant.js';
 
 export const CORE_MUTANTS: readonly Mutant[] = [
-  mutant('accept ignores the promise', { 'accept-honours-promise': never }, 'vote-after-promise', 'crash-inside-save'),
+  mutant('accept ignores the promise', { 'accept-honors-promise': never }, 'vote-after-promise', 'crash-inside-save'),
   mutant(
     'a promise does not report the vote',
     { 'promise-reports-vote': [/=.*/, '= null;'] },

@@ -1,4 +1,4 @@
-// Runs the mutants of a simulator, one on each processor. No seed is stored, because any change of timing gives a seed another run.
+// Runs the mutants of a simulator, one per core. No seed is stored, because any change of timing gives a seed another run.
 // A failure only counts if the same seed or test passes without the mutant.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

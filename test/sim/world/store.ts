@@ -18,7 +18,7 @@ export interface StoreUser {
   readonly clock: SimClock;
   readonly isRepaired: () => boolean;
   readonly crash: () => void;
-  /** A flush begins. `finish` puts it on the disk at once. `isAwaited`: the engine learns when it fails. */
+  /** A flush begins. `finish` puts it on the disk immediately. `isAwaited`: the engine learns when it fails. */
   readonly onFlush: (finish: () => void, isAwaited: boolean) => void;
   /** The flush has reached the disk. */
   readonly onFlushed: () => void;

@@ -24,7 +24,7 @@ interface FaultySender {
   readonly isRepaired: () => boolean;
 }
 
-/** Makes it look as if the log of one node differed. The other nodes must go on. */
+/** Makes it look as if the log of one node differed. The other nodes must keep running. */
 export function falseChecksums(
   wire: Wire,
   probability: number,

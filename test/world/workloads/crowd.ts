@@ -1,4 +1,4 @@
-// However much clients ask for at once, no node does nothing else for long (turn-watch.ts), and every watch is told the last change.
+// However much clients ask for at once, no node blocks its event loop for long (turn-watch.ts), and every watch is told the last change.
 import type { Workload } from '../scene.js';
 
 const WATCHES = 1000;

@@ -18,7 +18,7 @@ const TIMER_MS_MAX = 8000;
 const OUTAGE_MS_MAX = 6000;
 /** Less is free than a store keeps in reserve, so it takes timers but no events. Without any space, it would take neither. */
 const FULL = { capacity: 256 * 1024 * 1024, foreignBytes: 244 * 1024 * 1024 };
-const PATIENT = { timeoutMs: 120_000 };
+const LONG_TIMEOUT = { timeoutMs: 120_000 };
 
 /** A command of a client or of a timer. */
 interface Order {
@@ -120,7 +120,7 @@ export const events: Workload = async (scene) => {
   await restored.kill();
   await scene.ask(async (paxmesh) => {
     const orders = await verify(scene, paxmesh, promises, '');
-    await paxmesh.consumer('counts').reached(undefined, PATIENT);
+    await paxmesh.consumer('counts').reached(undefined, LONG_TIMEOUT);
     const counts = new Map<string, unknown>();
     for await (const { key, value } of paxmesh.kv.list('count/')) counts.set(key, value);
     for (const { id, count } of orders)
@@ -196,7 +196,7 @@ async function backUpWithWaitingEvents(scene: Scene, promises: Promises): Promis
       const id = `last-${at}`;
       const later = { id: `${id}/timer`, count: 2, ending: 'return' } as const;
       const sets = { name: id, ms: 2000 + at * 1000, isDate: false, later };
-      await paxmesh.machine(name).propose({ id, count: 1, ending: 'return', sets } satisfies Order, PATIENT);
+      await paxmesh.machine(name).propose({ id, count: 1, ending: 'return', sets } satisfies Order, LONG_TIMEOUT);
       promises.set(id, true);
     }
   });
@@ -255,7 +255,7 @@ async function verify(scene: Scene, paxmesh: Paxmesh, promises: Promises, when: 
     last = at;
   }
   for (const machine of MACHINES) {
-    const isComplete = (await paxmesh.machine(machine).read(null, PATIENT)) === (runs.get(machine) ?? 0);
+    const isComplete = (await paxmesh.machine(machine).read(null, LONG_TIMEOUT)) === (runs.get(machine) ?? 0);
     check(isComplete, `events of ${machine} are missing at the end`, machine);
   }
   for (const { order } of timers.values()) check(false, `the timer of ${order.id} has never fired`, order.id);
@@ -268,7 +268,7 @@ async function verify(scene: Scene, paxmesh: Paxmesh, promises: Promises, when: 
 
 /** Returns the first event of each command, in the order of the log. Checks that its other events follow in the same instance. */
 async function firstEvents(scene: Scene, paxmesh: Paxmesh, when: string): Promise<readonly OrderEvent[]> {
-  const end = await paxmesh.stream(`${PREFIX}end`).append(null, PATIENT);
+  const end = await paxmesh.stream(`${PREFIX}end`).append(null, LONG_TIMEOUT);
   const found: OrderEvent[] = [];
   for await (const { instanceId, values } of paxmesh.follow<OrderEvent>({ from: 'earliest', streamPrefix: PREFIX })) {
     const events = values.flatMap(({ stream, value }) => (value === null ? [] : { stream, ...value }));

@@ -4,7 +4,7 @@ import { pause } from '../../cluster/node-process.js';
 import { ENV, Servers } from '../../cluster/servers.js';
 import type { Scene, Workload } from '../scene.js';
 
-/** Short, because each simulated minute costs processor time. */
+/** Short, because each simulated minute costs CPU time. */
 const GONE_MS = 2000;
 const FORGOTTEN_MS = FORGOTTEN_AFTER * GONE_MS;
 const REJOIN_MS = 20_000;

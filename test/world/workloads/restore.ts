@@ -1,4 +1,4 @@
-// After a restore at the same addresses, programs that went on running follow the new cluster, or are told that its log is another one.
+// After a restore at the same addresses, programs that kept running follow the new cluster, or are told that its log is another one.
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import { eventually, pause } from '../../cluster/node-process.js';
 import type { Workload } from '../scene.js';

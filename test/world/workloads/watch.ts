@@ -26,7 +26,7 @@ export const watch: Workload = async (scene) => {
     for (const name of names) {
       scene.background(name, async ({ kv }) => void mirrors.push(await kv.mirror('w/')));
     }
-    // They stand still after the first page, and go on one after the other while a key changes.
+    // They pause after the first page, and resume one after the other while a key changes.
     await pause(2);
     for (const name of names) scene.process(name).pause();
     await pause(10);
