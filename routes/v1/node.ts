@@ -35,7 +35,7 @@ const nodeRoutes: FastifyPluginAsync = async (app) => {
           ...withPoolAddress(app, node),
           groups: node.groups.filter(({ group }) => isShown(group)).map((report) => withPoolAddresses(app, report)),
         })),
-        unreachableGroups: silent.map((name) => hosts.outline(name)),
+        unreachableGroups: silent.map((name) => hosts.placeholderStatus(name)),
       };
     },
   });

@@ -12,7 +12,7 @@ import {
   planGathering,
   type Source,
 } from '../engine/offline/gather-groups.js';
-import { founderHas } from '../engine/offline/new-cluster.js';
+import { founderPlacementWrites } from '../engine/offline/new-cluster.js';
 import {
   type GroupRecovery,
   NotRecoverable,
@@ -201,7 +201,7 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
   const listed = main === undefined ? [] : await listedGroups(main.source.store, main.recovery);
   const kept = new Set(groups.map(({ recovery }) => recovery.group));
   const recovered = groups.map(({ recovery }) => ({ id: recovery.group, at: recovery.after.version }));
-  const placements = founderHas(
+  const placements = founderPlacementWrites(
     recovered.filter(({ id }) => id !== MAIN),
     self,
     main?.recovery.writes ?? [],

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
 import type { NodeId } from '../core/ids.js';
-import { notSelf } from '../engine/fleet/group-hosts.js';
+import { withoutSelfFlag } from '../engine/fleet/group-hosts.js';
 import type { MasterView } from '../engine/views.js';
 import type { TokenRole } from './access.js';
 
@@ -35,5 +35,5 @@ export function wasPassedOn({ socket, headers }: IncomingMessage): boolean {
 
 /** Returns the master as the node sees it that the client has asked. */
 export function masterFor({ raw }: FastifyRequest, master: MasterView): MasterView {
-  return passedOn.has(raw.socket) ? notSelf(master) : master;
+  return passedOn.has(raw.socket) ? withoutSelfFlag(master) : master;
 }

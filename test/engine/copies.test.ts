@@ -325,7 +325,7 @@ test('after a long wait, the answer stays yes although reports expire', async ()
   const countYes = async (checks: number) => {
     let count = 0;
     for (let check = 0; check < checks; check++) {
-      if (cluster.node('a').main.copyTracker.canDoWithout('c')) count++;
+      if (cluster.node('a').main.copyTracker.hasEnoughCopiesWithout('c')) count++;
       await cluster.run(200);
     }
     return count;

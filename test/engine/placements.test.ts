@@ -359,8 +359,12 @@ test('a forced removal from a group counts as committed if its second step races
   const { copyTracker, proposals } = componentsOf(group);
   // The member seems to be needed, so the master leaves its removal to the request.
   for (const id of 'bc')
-    context.mock.method(componentsOf(servers.group('g0', id) as Group).copyTracker, 'canDoWithout', () => false);
-  context.mock.method(copyTracker, 'canDoWithout', () => false);
+    context.mock.method(
+      componentsOf(servers.group('g0', id) as Group).copyTracker,
+      'hasEnoughCopiesWithout',
+      () => false,
+    );
+  context.mock.method(copyTracker, 'hasEnoughCopiesWithout', () => false);
   context.mock.method(proposals, 'submitSystem', () => {
     context.mock.method(proposals, 'submitSystem', () =>
       Promise.reject(new PaxmeshError('overloaded', 'try again later')),

@@ -42,13 +42,13 @@ class Plan {
     const planner = this.planner;
     let moves = 0;
     for (const group of this.groups) {
-      const places = planner.repaired(group);
+      const places = planner.planRepair(group);
       if (places === null) continue;
       planner.moved(group.places, places);
       this.#move(group, places);
       moves += 1;
     }
-    for (let next = this.planner.fairer(); next !== null; next = this.planner.fairer()) {
+    for (let next = this.planner.planRebalance(); next !== null; next = this.planner.planRebalance()) {
       this.#move(next.group, next.places);
       assert.ok(++moves < this.groups.length, 'groups move back and forth');
     }

@@ -100,7 +100,7 @@ test('a node without its store refuses what needs its own state, and rights that
   const { proposals } = cluster.group(id);
   cluster.node(id).tokens.mustBeCurrent();
   await cluster.stopStore(id);
-  const calls = [{ waitMs: 100 }, { isSystem: true }, { worksHere: true }, { route: 'local' }] as const;
+  const calls = [{ waitMs: 100 }, { isSystem: true }, { needsLocalState: true }, { route: 'local' }] as const;
   assert.deepEqual(
     await answers(
       cluster,

@@ -152,9 +152,9 @@ export class ServedNode {
     this.#record();
     const leave = this.node.leave.bind(this.node);
     // A node needs its timers to stop.
-    this.node.leave = (patienceMs) => {
+    this.node.leave = (stallTimeoutMs) => {
       this.#running ??= setInterval(() => this.#clock.advance(10), 1);
-      return leave(patienceMs);
+      return leave(stallTimeoutMs);
     };
   }
 

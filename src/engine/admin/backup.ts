@@ -47,7 +47,7 @@ import type { InstanceRange } from '../log-store.js';
 import { BYTES_PER_MICRO, type WorkBudget } from '../loop/work-budget.js';
 import type { Clock, Trace } from '../ports.js';
 import { rangeAt } from '../ranges.js';
-import { answer, type Calls, resultIn } from '../services/calls.js';
+import { type Calls, readResult, writeResult } from '../services/calls.js';
 import type { Tunnel } from '../services/tunnels.js';
 import { sleep } from '../sleep.js';
 
@@ -154,7 +154,7 @@ async function captureCluster(uses: BackupUses, ended: Promise<void>): Promise<r
   const fetch = async (node: NodeId, groups: readonly string[]): Promise<Captured> => {
     const tunnel = uses.calls.open(node, SERVICE, groups);
     void ended.then(() => tunnel.destroy());
-    await resultIn(tunnel, node, false);
+    await readResult(tunnel, node, false);
     return readRemoteCapture(tunnel);
   };
   const remote = Array.from(byHost, ([node, groups]) => fetch(node, groups).catch(asMissing(groups)));
@@ -187,7 +187,7 @@ export function serveBackups(uses: BackupUses): void {
       if (error.code === 'ERR_STREAM_PREMATURE_CLOSE') return;
       uses.trace({ name: 'backup-failed', level: 'warn', fields: { reason: String(error) } });
     };
-    if (await answer(tunnel, captureAll)) await pipeline(archiveOf(captured, uses), tunnel).catch(failed);
+    if (await writeResult(tunnel, captureAll)) await pipeline(archiveOf(captured, uses), tunnel).catch(failed);
     else tunnel.end();
   });
 }

@@ -101,9 +101,9 @@ export class GroupHosts {
     if (own !== undefined) return own.status();
     const group = this.#listed(name);
     const host = await this.#search(group);
-    if (host === null) return this.#outline(group);
+    if (host === null) return this.#placeholderStatus(group);
     const { checks: _, ...status } = host.report;
-    return { ...status, master: notSelf(status.master) };
+    return { ...status, master: withoutSelfFlag(status.master) };
   }
 
   /** Returns the status when the group has the voters that it should have, or when the clock reaches `until`. */
@@ -134,8 +134,8 @@ export class GroupHosts {
    * Returns a placeholder status with what this node knows without asking a host: mainly the intended members. Throws
    * group-not-found, catching-up.
    */
-  outline(name: string): GroupStatus {
-    return this.#outline(this.#listed(name));
+  placeholderStatus(name: string): GroupStatus {
+    return this.#placeholderStatus(this.#listed(name));
   }
 
   /** Returns the members that a group should have. Throws group-not-found, catching-up. */
@@ -163,7 +163,7 @@ export class GroupHosts {
     });
   }
 
-  #outline(group: AddedGroup): GroupStatus {
+  #placeholderStatus(group: AddedGroup): GroupStatus {
     const { main, leaseMs } = this.#node;
     const { machines, store } = main().status();
     const members = this.#membersOf(group);
@@ -236,6 +236,6 @@ export class GroupHosts {
 }
 
 /** Clears `self` in a view that came from a host. To the client, `self` means the node that it asked, which isn't the master. */
-export function notSelf(master: MasterView): MasterView {
+export function withoutSelfFlag(master: MasterView): MasterView {
   return { ...master, self: false };
 }

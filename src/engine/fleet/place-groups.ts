@@ -108,7 +108,7 @@ export function placeGroups(
     const planner = new Planner(groups, servers);
     const urgent = groups.filter((group) => planner.isAtRisk(group));
     for (const group of new Set([...urgent, ...groups])) {
-      const places = shares < MOVES_MAX ? planner.repaired(group) : null;
+      const places = shares < MOVES_MAX ? planner.planRepair(group) : null;
       if (places === null) continue;
       planner.moved(group.places, places);
       shares += place(group, places, now);
@@ -116,8 +116,8 @@ export function placeGroups(
     const isChanging = members.some(({ id }) => !['up', 'lost'].includes(servers.presenceOf(id)));
     if (isChanging || shares > 0 || now - seen.since < lostMs || now < balanceAt) return;
     balanceAt = now + BALANCE_MS;
-    const fairer = planner.fairer();
-    if (fairer !== null) place(fairer.group, fairer.places, now);
+    const rebalance = planner.planRebalance();
+    if (rebalance !== null) place(rebalance.group, rebalance.places, now);
     else if (now - seen.since >= STANDS_BY_FOR * lostMs) {
       const withStandbys = groups.filter(({ places }) => idsOf(places, 'standby').length > 0);
       for (const group of withStandbys.slice(0, MOVES_MAX / HANDOVER_SHARE)) {
@@ -126,5 +126,5 @@ export function placeGroups(
       }
     }
   };
-  return { everyMs: TICK_MS, hasWork: () => replicated.groups.hasPlaced, look: tick };
+  return { everyMs: TICK_MS, hasWork: () => replicated.groups.hasPlaced, run: tick };
 }

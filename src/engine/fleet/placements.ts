@@ -2,7 +2,7 @@
 //
 // - It checks and proposes the placements that operators ask for (`forNewGroup`, `set`).
 // - It tells each local group which members it should have, and reports to `main` when the group has them (`placement`).
-// - On a new server, it requests standby copies of groups, and keeps the server unready until it has them (`standBy`).
+// - On a new server, it requests standby copies of groups, and keeps the server unready until it has them (`copyAsStandby`).
 // - It says whether the groups still need a server that is being removed (`needsOf`) or is stopping (`mayStop`).
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import {
@@ -61,7 +61,7 @@ interface Uses {
 
 export class Placements {
   readonly #node: Uses;
-  /** The groups that `standBy` is still waiting for, or null if it isn't running. */
+  /** The groups that `copyAsStandby` is still waiting for, or null if it isn't running. */
   #copying: readonly PlacedGroup[] | null = null;
   /** The placements of the groups that this node is adding, so that concurrent requests get different servers. */
   readonly #adding = new Set<readonly Assignment[]>();
@@ -212,7 +212,7 @@ export class Placements {
       change: (before, after, context) =>
         this.#change(id, context, (group) => this.#placementAfter(group, assignmentsOf(before), assignmentsOf(after))),
       once: (context, commit) => this.#main.proposals.once(context, commit),
-      hasNews: () => this.#pendingReportOf(id) !== null,
+      hasUnreportedChange: () => this.#pendingReportOf(id) !== null,
       report: () => {
         const news = isReporting ? null : this.#pendingReportOf(id);
         if (news === null) return;
@@ -294,7 +294,7 @@ export class Placements {
       if (group === undefined || group.isOutside || !group.health.isCaughtUp) return ['values'];
       const { copyTracker, log, tracker } = group;
       const own = memberOf(tracker.current, member);
-      if (own !== undefined && !copyTracker.canDoWithout(member)) return ['values'];
+      if (own !== undefined && !copyTracker.hasEnoughCopiesWithout(member)) return ['values'];
       const isKnown = tracker.current.version <= 0 || isLearned(tracker.current, log.lastChosen);
       return isKnown && (own === undefined || requestedRole(own) !== 'voter') ? [] : ['vote'];
     });
@@ -326,7 +326,7 @@ export class Placements {
       if (!this.#main.tracker.hasQuorum()) return true;
       planner ??= this.#planner();
       const stays = memberOf(withoutLeaving(this.#main.tracker.current), self) !== undefined;
-      return (stays && !planner.isAtRisk(group)) || planner.repaired(group) === null;
+      return (stays && !planner.isAtRisk(group)) || planner.planRepair(group) === null;
     });
   }
 
@@ -334,7 +334,7 @@ export class Placements {
    * Makes a new server a standby of the groups that older servers would leave behind if they stopped now, and resolves when it
    * has the copies. Called once, when the list of groups is current. `isNew` says whether the store was empty at startup.
    */
-  async standBy(isNew: boolean): Promise<void> {
+  async copyAsStandby(isNew: boolean): Promise<void> {
     const { self, clock, groups, memory } = this.#node;
     const member = memberOf(this.#main.tracker.current, self);
     const own = () => this.#placed.filter(({ places }) => idsOf(places, 'standby').includes(self));

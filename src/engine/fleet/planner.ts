@@ -129,7 +129,7 @@ export class Planner {
   }
 
   /** Returns a placement that replaces the servers that won't come back, or null if nothing can or has to change. */
-  repaired(group: PlacedGroup): readonly Assignment[] | null {
+  planRepair(group: PlacedGroup): readonly Assignment[] | null {
     const { main, presenceOf, isLive } = this.#servers;
     const { places, voters: count, machines } = group;
     const voters = idsOf(places, 'voter');
@@ -163,7 +163,7 @@ export class Planner {
    * Returns one move from busy servers to idle ones, or null if the load is about even. Never moves a group whose servers an
    * operator has named.
    */
-  fairer(): { readonly group: PlacedGroup; readonly places: readonly Assignment[] } | null {
+  planRebalance(): { readonly group: PlacedGroup; readonly places: readonly Assignment[] } | null {
     const loadOf = ({ places, voters }: PlacedGroup) => this.#loadOf(idsOf(places, 'voter')) / voters;
     const movable = this.#groups.filter(({ isNamed }) => !isNamed);
     for (const group of movable.sort((a, b) => loadOf(b) - loadOf(a))) {

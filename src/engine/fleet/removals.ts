@@ -72,7 +72,7 @@ export class Removals {
       // If this fails, the next tick tries again.
       this.#freeNames(unconfirmed()).then(done, done);
     };
-    return { everyMs: ANSWER_MS, hasWork: () => unconfirmed().length > 0, look: tick };
+    return { everyMs: ANSWER_MS, hasWork: () => unconfirmed().length > 0, run: tick };
   }
 
   async #freeNames(groups: readonly UnconfirmedRemoval[]): Promise<void> {

@@ -90,7 +90,7 @@ export class Shutdown {
     this.abandonCallers();
     if (lease.retire(clock.now())) {
       loop.wake();
-      await poll(clock, () => !lease.isGivingBack(clock.now()) || !tracker.hasQuorum(), until);
+      await poll(clock, () => !lease.isReleasing(clock.now()) || !tracker.hasQuorum(), until);
     }
     await this.#saveDigests(until);
   }

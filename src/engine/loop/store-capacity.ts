@@ -1,5 +1,5 @@
-// The space budget that all groups of a node share. It turns the store's free space into a level (`ROOM`), which says what kinds
-// of commands still fit, and tells each log how far to shrink. group/admission.ts combines the levels of all voters, and
+// The space budget that all groups of a node share. It turns the store's free space into a level (`SPACE_LEVEL`), which says
+// what kinds of commands still fit, and tells each log how far to shrink. group/admission.ts combines the levels of all voters, and
 // docs/internals/full-disk.md tells the whole story.
 //
 // Freeing space takes space: a command must be committed, and a checkpoint written, before the log can be trimmed. So two amounts
@@ -63,8 +63,8 @@ const LOG_FACTOR = 2;
  * - `removals`: deletions from streams, and moves of their values
  * - `settings`: changes of the retention and of members, and removals of groups
  */
-export const ROOM = { none: 0, settings: 1, removals: 2, lease: 3, deletes: 4, all: 5 };
-export type Room = number;
+export const SPACE_LEVEL = { none: 0, settings: 1, removals: 2, lease: 3, deletes: 4, all: 5 };
+export type SpaceLevel = number;
 /** How many portions of the last reserve are spent when `deletes`, `lease`, `removals` and `settings` end. */
 const LEVEL_ENDS = [2, 3, 4, 5] as const;
 
@@ -88,7 +88,7 @@ export interface StoreUser {
   /** When the oldest record was written, in milliseconds since 1970, if only a move can free it. Otherwise Infinity. */
   readonly heldSinceMs: Millis;
   /** Takes a checkpoint and trims the log, if that frees space. */
-  giveBack(): void;
+  freeSpace(): void;
 }
 
 interface Measured {
@@ -141,7 +141,7 @@ export class StoreCapacity {
   consider(): void {
     if (this.#reclaimTimer !== null || this.#users.size === 0 || !this.isShort) return;
     this.#reclaimTimer = this.#clock.after(RECLAIM_MS, () => {
-      for (const user of this.#users.keys()) user.giveBack();
+      for (const user of this.#users.keys()) user.freeSpace();
       this.#reclaimTimer = null;
       this.consider();
     });
@@ -222,8 +222,8 @@ export class StoreCapacity {
   }
 
   /** Returns the level that the store would have after `bytes` more are written. */
-  roomFor(bytes: number): Room {
-    if (this.hasRoomFor(bytes)) return ROOM.all;
+  levelAfter(bytes: number): SpaceLevel {
+    if (this.hasRoomFor(bytes)) return SPACE_LEVEL.all;
     this.#repayMoves();
     const above = this.#aboveLowWater;
     // Above the low-water mark, the distance to it is a credit. Below it, the size of the logs caps the count, because entries
@@ -338,12 +338,12 @@ export class StoreCapacity {
 
   /** Says what the store still has room for, and what helps. */
   explain(group?: string): string {
-    const room = this.roomFor(0);
-    if (room >= ROOM.deletes)
+    const level = this.levelAfter(0);
+    if (level >= SPACE_LEVEL.deletes)
       return `the store is full: only ${this.#freeText} are left, for operations that free space; ${this.remedies(group)}`;
-    if (room === ROOM.none)
+    if (level === SPACE_LEVEL.none)
       return `the store is full, and has used up its last reserve; ${this.#addSpaceAdvice}, or restart this node and shorten the retention`;
-    const accepted = `changes of the retention and of members, and removals of groups${room >= ROOM.removals ? ' and streams' : ''}`;
+    const accepted = `changes of the retention and of members, and removals of groups${level >= SPACE_LEVEL.removals ? ' and streams' : ''}`;
     return `the store is full, and its last reserve is only for ${accepted}; ${this.remedies(group, 'remove a group')}`;
   }
 

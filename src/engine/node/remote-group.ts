@@ -4,7 +4,7 @@ import type { InstanceId, Millis } from '../../core/ids.js';
 import { copyOf } from '../../state/copies.js';
 import type { GroupApi, ProgramGroup } from '../api.js';
 import { PaxmeshError } from '../errors.js';
-import { type GroupHosts, notSelf } from '../fleet/group-hosts.js';
+import { type GroupHosts, withoutSelfFlag } from '../fleet/group-hosts.js';
 import type { Clock } from '../ports.js';
 import type { Calls } from '../services/calls.js';
 import { sleep } from '../sleep.js';
@@ -90,7 +90,7 @@ export class RemoteGroup implements ProgramGroup {
       return Object.fromEntries(methods) as Record<Name, (...args: unknown[]) => Promise<never>>;
     };
     const remoteMasterMethod = (name: string) => {
-      return async (...args: unknown[]) => notSelf((await this.#call(['master', name, args])) as MasterView);
+      return async (...args: unknown[]) => withoutSelfFlag((await this.#call(['master', name, args])) as MasterView);
     };
     this.proposals = remote('proposals', 'submit');
     this.machines = {
@@ -133,7 +133,7 @@ export class RemoteGroup implements ProgramGroup {
 
   status(): GroupStatus {
     const { status } = this.#snapshot;
-    return { ...status, master: notSelf(status.master) };
+    return { ...status, master: withoutSelfFlag(status.master) };
   }
 
   /** Returns the last snapshot, or a placeholder if there is none, and starts a refresh in the background. */
@@ -145,7 +145,7 @@ export class RemoteGroup implements ProgramGroup {
       });
     }
     if (this.#lastSnapshot !== null) return this.#lastSnapshot;
-    const status = this.#hosts.outline(this.#name);
+    const status = this.#hosts.placeholderStatus(this.#name);
     const voters = status.members.filter(({ role }) => role === 'voter').length;
     const members = { gid: null, version: -1, voters, members: status.members };
     return { status, members, preferred: null, checkpoints: [], retention: null };

@@ -60,7 +60,7 @@ export class Calls {
   /** Registers a request-response service. The result or error of `work` is sent to the caller. */
   serve<Args>(service: string, work: (args: Args) => unknown): void {
     this.listen<Args>(service, async (args, tunnel) => {
-      await answer(tunnel, () => work(args));
+      await writeResult(tunnel, () => work(args));
       tunnel.end();
     });
   }
@@ -95,7 +95,7 @@ export class Calls {
   ): Promise<Result> {
     const tunnel = this.open(to, service, args);
     const timer = withinMs === undefined ? null : this.#clock.after(withinMs, () => tunnel.destroy());
-    return resultIn<Result>(tunnel, to, mayWrite).finally(() => {
+    return readResult<Result>(tunnel, to, mayWrite).finally(() => {
       timer?.cancel();
       tunnel.destroy();
     });
@@ -118,8 +118,8 @@ export function connectionLost(to: NodeId, mayWrite: boolean): PaxmeshError {
   return new PaxmeshError(mayWrite ? 'proposal-timeout' : 'catching-up', detail);
 }
 
-/** Runs `work`, and writes its result or error for `resultIn` to read. Returns whether it succeeded. */
-export async function answer(tunnel: Tunnel, work: () => unknown): Promise<boolean> {
+/** Runs `work`, and writes its result or error for `readResult` to read. Returns whether it succeeded. */
+export async function writeResult(tunnel: Tunnel, work: () => unknown): Promise<boolean> {
   try {
     tunnel.write(pack({ result: await work() }));
     return true;
@@ -130,9 +130,10 @@ export async function answer(tunnel: Tunnel, work: () => unknown): Promise<boole
 }
 
 /**
- * Reads what `answer` has written, and returns the result or throws the error. Throws `connectionLost` if the tunnel ends first.
+ * Reads what `writeResult` has written, and returns the result or throws the error. Throws `connectionLost` if the tunnel ends
+ * first.
  */
-export async function resultIn<Result>(tunnel: Tunnel, from: NodeId, mayWrite: boolean): Promise<Result> {
+export async function readResult<Result>(tunnel: Tunnel, from: NodeId, mayWrite: boolean): Promise<Result> {
   const reply = await unpack<Answer>(tunnel);
   if (reply === null) throw connectionLost(from, mayWrite);
   if ('result' in reply) return reply.result as Result;

@@ -129,7 +129,7 @@ export class ClusterStatus {
   }
 
   /** Returns the members of `main` that report having had no link to `node` for at least `forMs`. */
-  async membersWithout(node: NodeId, forMs: Millis): Promise<readonly NodeId[]> {
+  async membersDisconnectedFrom(node: NodeId, forMs: Millis): Promise<readonly NodeId[]> {
     const group = this.#options.groups.get(MAIN);
     if (group === undefined) return [];
     const reports = await Promise.all(group.members.list().members.map((member) => this.#reportOf(member, MAIN)));

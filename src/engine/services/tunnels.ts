@@ -46,18 +46,18 @@ export class Tunnel extends Duplex {
 
   received({ number, read, bytes, isLast }: TunnelMessage): void {
     if (number !== this.#receivedMessages++) {
-      this.cut();
+      this.terminate();
       return;
     }
     this.#sentBytesAcked = read;
     this.#receivedBytes += bytes.length;
     if (bytes.length > 0) this.push(bytes);
-    if (isLast) this.cut(false);
+    if (isLast) this.terminate(false);
     else this.#writeMore();
   }
 
   /** Ends the tunnel. Bytes that have already arrived can still be read, and pending writes are discarded. */
-  cut(tellsPeer = true): void {
+  terminate(tellsPeer = true): void {
     if (this.#hasEnded) return;
     if (tellsPeer) this.#post(NOTHING, true);
     this.#hasEnded = true;
@@ -93,7 +93,7 @@ export class Tunnel extends Duplex {
   }
 
   override _destroy(_error: Error | null, done: () => void): void {
-    this.cut();
+    this.terminate();
     done();
   }
 
@@ -169,7 +169,7 @@ export class Tunnels {
   disconnected(peer: NodeId): void {
     const link = this.#links.get(peer);
     this.#links.delete(peer);
-    for (const tunnel of link === undefined ? [] : tunnelsOf(link)) tunnel.cut(false);
+    for (const tunnel of link === undefined ? [] : tunnelsOf(link)) tunnel.terminate(false);
   }
 
   close(): void {

@@ -233,13 +233,13 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a node with a new disk believes the members of an old checkpoint',
-    { 'loss-needs-current-members': [/\S+wouldKnowOfChange/, 'true'] },
+    { 'loss-needs-current-members': [/\S+canConfirmMembers/, 'true'] },
     'test/engine/holes.test.ts',
     'a node with a new disk reports no loss while its checkpoint lists it as the only member',
   ),
   scripted(
     'a member confirms a loss to a node that lists outdated members',
-    { 'outdated-readers-hear-no-loss': [/=.*/, '= holding.lacks;'] },
+    { 'outdated-readers-hear-no-loss': [/=.*/, '= found.lacks;'] },
     'test/engine/holes.test.ts',
     'a damaged record is not lost while a member that the reader does not know yet might have it',
   ),
@@ -459,7 +459,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'deletes use up the last reserve',
-    { 'last-reserve': instead('return ROOM.settings;') },
+    { 'last-reserve': instead('return SPACE_LEVEL.settings;') },
     'test/engine/last-reserve.test.ts',
     'deletes leave the last reserve to the commands that end the shortage',
   ),
@@ -483,7 +483,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a node forgets a page that it copied during a trim',
-    { 'copy-outlives-a-trim': [/if \(.*?\)/, 'if (cuts === this.#cuts)'] },
+    { 'copy-outlives-a-trim': [/if \(.*?\)/, 'if (generation === this.#generation)'] },
     'test/engine/kept-values.test.ts',
     'a node knows that it has copied a page if a trim of older entries started during the write',
   ),

@@ -9,7 +9,7 @@ import {
   planGathering,
   type Source,
 } from '../../../src/engine/offline/gather-groups.js';
-import { founderHas } from '../../../src/engine/offline/new-cluster.js';
+import { founderPlacementWrites } from '../../../src/engine/offline/new-cluster.js';
 import { planRecovery, type RecoveryOptions } from '../../../src/engine/offline/recover-group.js';
 import { MAIN, nameOf } from '../../../src/state/system/groups.js';
 import { createStore } from '../../../src/store/open-store.js';
@@ -98,7 +98,7 @@ export async function recoverStore(operator: Operator, self: string, from: reado
   const main = groups.find(({ recovery }) => recovery.group === MAIN) as Gathered;
   const others = groups.filter((each) => each !== main);
   const recovered = others.map(({ recovery }) => ({ id: recovery.group, at: recovery.after.version }));
-  const placements = founderHas(recovered, self, main.recovery.writes);
+  const placements = founderPlacementWrites(recovered, self, main.recovery.writes);
   if (from.length > 0) for (const group of groups) await copyGroup(group, store);
   await store.commit([
     { group: WHOLE_STORE, writes: [{ type: 'votes-lost', detail: null }] },

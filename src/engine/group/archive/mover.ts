@@ -39,7 +39,7 @@ import { InvariantBroken } from '../../../core/invariant.js';
 import type { Draft } from '../../../state/state-machine.js';
 import { ARCHIVE, packMove, type StreamArchive } from '../../../state/stream-archive.js';
 import { PaxmeshError } from '../../errors.js';
-import { ROOM } from '../../loop/store-capacity.js';
+import { SPACE_LEVEL } from '../../loop/store-capacity.js';
 import type { Timer } from '../../ports.js';
 import { poll, sleep } from '../../sleep.js';
 import type { GroupComponents } from '../group-components.js';
@@ -160,7 +160,7 @@ export class Mover {
       if (archive === null || !health.isCaughtUp || !this.#mayStartRound(archive)) return;
       const end = await planner.plan(archive);
       // The planner might only have said no because it's in its cooldown, and an idle group has no entry that would ask it again.
-      this.#mustCheckAgain ||= clock.now() < planner.restUntil;
+      this.#mustCheckAgain ||= clock.now() < planner.cooldownUntil;
       if (end !== null) await this.#round(end, (isRefused) => master.isSelf || (!isRefused && planner.needsSpace));
       this.#failures = 0;
     } catch (error) {
@@ -236,7 +236,7 @@ export class Mover {
     const fits = () => {
       if (this.#isClosed || capacity.hasRoomFor(page.length)) return true;
       trimmer.consider(true);
-      if (trimmer.isTrimming || !planner.needsSpace || capacity.roomFor(0) < ROOM.removals) return false;
+      if (trimmer.isTrimming || !planner.needsSpace || capacity.levelAfter(0) < SPACE_LEVEL.removals) return false;
       return gains || (capacity.canLend(page.length) && capacity.isNextToMove(trimmer));
     };
     if (!(await poll(clock, fits, clock.now() + SPACE_MS_MAX)))

@@ -54,7 +54,7 @@ export class RoundPlanner {
   readonly #group: Uses;
   readonly #gainBytesMin: number;
   /** The estimate that led to the last dry run, if that found too little garbage. Otherwise null. */
-  #lastRejected: (Estimate & { readonly restUntil: Millis }) | null = null;
+  #lastRejected: (Estimate & { readonly cooldownUntil: Millis }) | null = null;
 
   constructor(group: Uses, gainBytesMin: number) {
     this.#group = group;
@@ -108,14 +108,14 @@ export class RoundPlanner {
     const { written, deadShare } = await moveBuilder.measure(archive, end);
     const found = otherBytes + Math.max(0, streamBytes - uncertainBytes - written) + deadShare * overheadBytes;
     const isWorthwhile = pays(found, written);
-    const restUntil = clock.now() + COOLDOWN_FACTOR * (clock.now() - startedAt);
-    this.#lastRejected = isWorthwhile ? null : { ...estimate, restUntil };
+    const cooldownUntil = clock.now() + COOLDOWN_FACTOR * (clock.now() - startedAt);
+    this.#lastRejected = isWorthwhile ? null : { ...estimate, cooldownUntil };
     return isWorthwhile ? end : null;
   }
 
   /** The time at which the next dry run is allowed. The answer of `plan` can change then, even without a new entry in the log. */
-  get restUntil(): Millis {
-    return this.#lastRejected?.restUntil ?? 0;
+  get cooldownUntil(): Millis {
+    return this.#lastRejected?.cooldownUntil ?? 0;
   }
 
   /** Called after a round, which makes the result of the last dry run obsolete. */
@@ -131,6 +131,6 @@ export class RoundPlanner {
     if (last === null) return false;
     const isBetter = garbageBytes > GROWTH_FACTOR * last.garbageBytes || GROWTH_FACTOR * liveBytes < last.liveBytes;
     const hasChanged = isBetter || (isUrgent && (cutAt > last.cutAt || !last.isUrgent));
-    return !hasChanged || this.#group.clock.now() < last.restUntil;
+    return !hasChanged || this.#group.clock.now() < last.cooldownUntil;
   }
 }

@@ -126,7 +126,7 @@ export class CheckpointReceiver {
    * Handles the timeouts of a transfer, and the keep-alive during an installation. Called at intervals until the checkpoint is
    * installed.
    */
-  look(now: Millis): void {
+  tick(now: Millis): void {
     const transfer = this.#transfer;
     if (transfer === null) {
       this.#sendKeepAlive(now);

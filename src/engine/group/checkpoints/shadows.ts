@@ -43,10 +43,10 @@ export class ShadowLost extends Error {
 
 /** The shadows as the source of one checkpoint. */
 export interface ShadowSource {
-  /** Snapshots by machine name, to be read after `bringUp`. Reading throws ShadowLost. */
+  /** Snapshots by machine name, to be read after `replay`. Reading throws ShadowLost. */
   readonly chunks: StandIns;
-  /** Replays the log up to the instance that the real machines had reached when `standIn` was called. Throws ShadowLost. */
-  bringUp(isWanted: () => boolean): Promise<void>;
+  /** Replays the log up to the instance that the real machines had reached when `asSource` was called. Throws ShadowLost. */
+  replay(isWanted: () => boolean): Promise<void>;
 }
 
 interface ShadowState {
@@ -81,7 +81,7 @@ export class Shadows {
    * newest checkpoint. Returns null if the log doesn't lead from the shadows or from that checkpoint to the present state, for
    * example after a restore.
    */
-  standIn(current: Checkpoint | null): ShadowSource | null {
+  asSource(current: Checkpoint | null): ShadowSource | null {
     if (this.#state !== null && !this.#canReplayAfter(this.#state.at)) this.#state = null;
     if (this.#state === null && !this.#canReplayAfter(current?.instance ?? -1)) return null;
     const { applied: through, metadata } = this.#group.replicated;
@@ -90,7 +90,7 @@ export class Shadows {
     );
     return {
       chunks: new Map(this.#realMachines.map(({ name }) => [name, this.#chunksOf(name)])),
-      bringUp: async (isWanted) => {
+      replay: async (isWanted) => {
         try {
           this.#state ??= await this.#create(current);
           await this.#applyLog(this.#state, through, isWanted);

@@ -15,7 +15,7 @@ export type GroupState =
   | Phase
   | { readonly name: 'stuck' | 'store-behind' | 'rejoining' | 'outside'; readonly detail: string };
 
-interface Answers {
+interface StateBehavior {
   /** The error for proposals and linearizable reads. */
   readonly code: ErrorCode;
   /** The check of /readyz that fails. Null if that is left to the checks of the membership and the log's position. */
@@ -26,31 +26,31 @@ interface Answers {
    * Whether proposals are forwarded to another node, which must report their outcomes, because this node can't learn them from
    * its log.
    */
-  readonly passesOn: boolean;
+  readonly forwardsProposals: boolean;
 }
 
-export const ANSWERS: Readonly<Record<Exclude<GroupState['name'], 'running'>, Answers>> = {
-  loading: { code: 'store-unavailable', check: 'store', showsState: true, passesOn: false },
+export const STATE_BEHAVIOR: Readonly<Record<Exclude<GroupState['name'], 'running'>, StateBehavior>> = {
+  loading: { code: 'store-unavailable', check: 'store', showsState: true, forwardsProposals: false },
   // The store has failed, and is being reopened.
-  'store-away': { code: 'store-unavailable', check: 'store', showsState: true, passesOn: true },
+  'store-away': { code: 'store-unavailable', check: 'store', showsState: true, forwardsProposals: true },
   // The store hangs or is full, and the other nodes continue without this one.
-  'store-behind': { code: 'store-unavailable', check: 'store', showsState: true, passesOn: true },
+  'store-behind': { code: 'store-unavailable', check: 'store', showsState: true, forwardsProposals: true },
   // Another process has opened the store.
-  fenced: { code: 'fenced', check: 'store', showsState: false, passesOn: false },
+  fenced: { code: 'fenced', check: 'store', showsState: false, forwardsProposals: false },
   // The next instance can't be applied, or is missing.
-  stuck: { code: 'halted', check: 'log', showsState: true, passesOn: false },
+  stuck: { code: 'halted', check: 'log', showsState: true, forwardsProposals: false },
   // The state differs from the majority's, and is being replaced.
-  repairing: { code: 'halted', check: 'log', showsState: false, passesOn: false },
+  repairing: { code: 'halted', check: 'log', showsState: false, forwardsProposals: false },
   // The log or the state is wrong, or this build can't read it.
-  halted: { code: 'halted', check: 'log', showsState: false, passesOn: false },
+  halted: { code: 'halted', check: 'log', showsState: false, forwardsProposals: false },
   // This node has deleted its copy, or only has the log from before a recovery, and hasn't caught up yet.
-  rejoining: { code: 'catching-up', check: null, showsState: true, passesOn: false },
+  rejoining: { code: 'catching-up', check: null, showsState: true, forwardsProposals: false },
   // This node isn't in the member list.
-  outside: { code: 'not-a-member', check: null, showsState: true, passesOn: false },
+  outside: { code: 'not-a-member', check: null, showsState: true, forwardsProposals: false },
   // The group has moved to other servers.
-  moved: { code: 'catching-up', check: null, showsState: true, passesOn: false },
+  moved: { code: 'catching-up', check: null, showsState: true, forwardsProposals: false },
   // The group was removed from the cluster.
-  removed: { code: 'group-not-found', check: null, showsState: true, passesOn: false },
+  removed: { code: 'group-not-found', check: null, showsState: true, forwardsProposals: false },
 };
 
 /** Returns whether a group can go from one phase to another. It never returns to a less final one. */

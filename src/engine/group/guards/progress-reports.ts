@@ -3,7 +3,7 @@
 // state, or are full.
 import type { Millis } from '../../../core/ids.js';
 import { sharedMoment } from '../../loop/deadlines.js';
-import { ROOM, type Room } from '../../loop/store-capacity.js';
+import { SPACE_LEVEL, type SpaceLevel } from '../../loop/store-capacity.js';
 import type { Progress } from '../../messages.js';
 import type { PeerHello } from '../../ports.js';
 import type { GroupComponents } from '../group-components.js';
@@ -24,7 +24,7 @@ const REPORT_MS = 500;
 export class ProgressReports {
   readonly #group: Uses;
   readonly #corruptionCheck: CorruptionCheck;
-  #reportedRoom: Room = ROOM.all;
+  #reportedLevel: SpaceLevel = SPACE_LEVEL.all;
 
   constructor(group: Uses, corruptionCheck: CorruptionCheck) {
     this.#group = group;
@@ -34,7 +34,7 @@ export class ProgressReports {
   /** Schedules a report. Called when an instance was chosen, or something else in the report has changed. */
   advanced(now: Millis): void {
     // Report less space immediately, because the peers must stop proposing before this store is completely full.
-    const isUrgent = this.#group.capacity.roomFor(0) < this.#reportedRoom;
+    const isUrgent = this.#group.capacity.levelAfter(0) < this.#reportedLevel;
     this.#group.loop.deadlines.setBy('progress', isUrgent ? now : sharedMoment(now + REPORT_MS, REPORT_MS));
   }
 
@@ -51,11 +51,11 @@ export class ProgressReports {
     const { current } = this.#group.tracker;
     const gid = this.#gid;
     const state = this.#corruptionCheck.newest;
-    const room = this.#group.capacity.roomFor(0);
-    this.#reportedRoom = room;
+    const room = this.#group.capacity.levelAfter(0);
+    this.#reportedLevel = room;
     // Keep reporting while space is short. The peers might propose nothing until they hear that there's space again, and then no
     // commit would trigger a report.
-    if (room < ROOM.all) this.advanced(now);
+    if (room < SPACE_LEVEL.all) this.advanced(now);
     const { lastChosen } = this.#group.logCache;
     const stateBytesMax = this.#group.memory.reportedMax;
     const missingBytes = this.#group.tracker.missingBytesAt(this.#group.self);

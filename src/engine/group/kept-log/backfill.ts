@@ -190,22 +190,22 @@ export class Backfill {
   async #joinDetached(): Promise<boolean> {
     const { logCache, storedLog } = this.#group;
     const { storeStart: end } = logCache;
-    const { cuts } = storedLog;
+    const { generation } = storedLog;
     const range = rangeAt(storedLog.detached, end - 1);
     if (range === undefined) return false;
-    const { entries, lacks } = await storedLog.holding(end - 1, 1);
+    const { entries, lacks } = await storedLog.lookUp(end - 1, 1);
     await this.#verifyChain(end, entries);
     // Write the range's last readable entry again. A store finds the end of its log by its newest record, and if nothing was
     // chosen since the checkpoint, it has none, so it would consider the joined log empty.
     const last = lacks !== null && lacks.first > range.first ? await storedLog.read(lacks.first - 1, 1, 1) : entries;
-    return this.#mayWrite && storedLog.extend({ first: range.first, end }, last, [], cuts);
+    return this.#mayWrite && storedLog.extend({ first: range.first, end }, last, [], generation);
   }
 
   /** Stores the entries before the log, or passes a hole there. Returns whether the log now begins earlier. */
   async #extend(source: ReadAhead): Promise<boolean> {
     const { capacity, keptLog, logCache, storedLog } = this.#group;
     const { logStart, storeStart: end } = logCache;
-    const { cuts } = storedLog;
+    const { generation } = storedLog;
     // Unless all of the copy fits, it would fill the disk until the trimmer evicts it, and then begin again.
     if (!capacity.hasSpare(keptLog.missingBytes) || end > logCache.lastChosen + 1) return false;
     const page = [...(await source.before(keptLog.firstToCopy, logStart))];
@@ -216,7 +216,7 @@ export class Backfill {
     const first = holes[0]?.first ?? page[0]?.instance;
     if (first === undefined) return false;
     await this.#verifyChain(end, page);
-    return this.#mayWrite && storedLog.extend({ first, end }, page, holes, cuts);
+    return this.#mayWrite && storedLog.extend({ first, end }, page, holes, generation);
   }
 
   /** Returns the instances right before `end` that every member lacks, if there are any. */
@@ -230,8 +230,8 @@ export class Backfill {
   /** Stores what any member has of this unreadable range. Returns whether there was anything. */
   async #fill(range: InstanceRange, source: ReadAhead): Promise<boolean> {
     const { capacity, keptLog, storedLog } = this.#group;
-    // `holding` also tries the neighbors of a damaged record, so that a whole run of them is repaired at once.
-    const { lacks } = await storedLog.holding(range.first, 1);
+    // `lookUp` also tries the neighbors of a damaged record, so that a whole run of them is repaired at once.
+    const { lacks } = await storedLog.lookUp(range.first, 1);
     const first = Math.max(keptLog.firstKept, Math.min(range.first, lacks?.first ?? range.first));
     let hasFilled = false;
     // Unlike an extension, a repair also runs on a store that is short of space, because other members might be relying on its

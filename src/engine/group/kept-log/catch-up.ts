@@ -187,7 +187,7 @@ export class CatchUpSender {
     const open = logCache.lastChosen + 1;
     const isLarge = entries.reduce((bytes, { value }) => bytes + value.bytes.length, 0) >= LARGE_BYTES;
     if (isLarge) {
-      // The announcement (awaited-page.ts) needs its own frame, or it would arrive with the page.
+      // The announcement (announced-entries.ts) needs its own frame, or it would arrive with the page.
       loop.send(to, { type: 'teach', open, entries: [] });
       await new Promise<void>((resolve) => clock.defer(resolve));
     }

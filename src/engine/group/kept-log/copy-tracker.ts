@@ -3,15 +3,16 @@
 // A node votes before it has copied the older log (backfill.ts), so a connected voter isn't necessarily a copy. Members therefore
 // report what they have stored, and four decisions depend on these reports:
 //
-//   canDoWithout        May this node evict values? Only if a majority of the other voters has them.
-//   mayRemove           May the master remove a member? The same, and no other group may need it.
-//   mayStop, lastCopy   May this node exit? If its disk is about to be deleted, only if a voter that stays has its values.
-//   ready               May the operator replace the next server? Only if this node has all that the others have reported.
+//   hasEnoughCopiesWithout   May this node evict values? Only if a majority of the other voters has them.
+//   mayRemove                May the master remove a member? The same, and no other group may need it.
+//   mayStop, lastCopy        May this node exit? If its disk is about to be deleted, only if a voter that stays has its values.
+//   ready                    May the operator replace the next server? Only if this node has all that the others have reported.
 //
 // Reports are sent on request, not periodically. These methods answer immediately from the reports so far, and request new ones
 // if the answer is no, so callers must keep calling until it's yes.
 //
-// The main danger is that two nodes each delete their copy because the other has one. Three rules prevent that in `canDoWithout`:
+// The main danger is that two nodes each delete their copy because the other has one. Three rules prevent that in
+// `hasEnoughCopiesWithout`:
 //
 // 1. A report only counts if it answers a request that was sent after the decision began, and for EXPIRY_MS after it arrived.
 //    Request ids increase, so this needs no common clock.
@@ -326,12 +327,12 @@ export class CopyTracker {
   mayRemove(member: NodeId): boolean {
     // Evaluated first, so that all groups request their reports in parallel, even while this one says no.
     const needs = this.#group.needsOfOthers(member);
-    return this.#group.health.isCaughtUp && this.canDoWithout(member) && needs.length === 0;
+    return this.#group.health.isCaughtUp && this.hasEnoughCopiesWithout(member) && needs.length === 0;
   }
 
   /**
    * Returns whether this node can stop without leaving fewer copies than a majority. A voter can, because it's expected back. Any
-   * other member might have handed its vote over for good, so it waits for `canDoWithout`. Without a quorum that wait is
+   * other member might have handed its vote over for good, so it waits for `hasEnoughCopiesWithout`. Without a quorum that wait is
    * pointless, and only `lastCopy` matters.
    *
    * If a member has reported unreadable instances, an outgoing node also waits until it's off the member list. If it exited
@@ -342,7 +343,7 @@ export class CopyTracker {
     const role = memberOf(tracker.current, self)?.role ?? 'voter';
     if (role === 'voter' || !tracker.hasQuorum()) return true;
     const hasHole = [...this.#reports.values()].some(({ lost }) => lost.length > 0);
-    return this.canDoWithout(self) && !(hasHole && this.#isOutgoing(self));
+    return this.hasEnoughCopiesWithout(self) && !(hasHole && this.#isOutgoing(self));
   }
 
   /** Called at start. */
@@ -415,7 +416,7 @@ export class CopyTracker {
    * Returns whether a majority of the voters other than `member` has all kept values, or those below `before`, and intends to
    * keep them. If not, this requests new reports, and the caller must try again.
    */
-  canDoWithout(member: NodeId, before?: InstanceId): boolean {
+  hasEnoughCopiesWithout(member: NodeId, before?: InstanceId): boolean {
     const { clock, keptLog, self, tracker } = this.#group;
     const { firstValue } = keptLog.bounds;
     if (firstValue === NONE) return true;

@@ -15,7 +15,7 @@
 //   copy-tracker.ts   what the other members have on their disks
 //   log-fetcher.ts    sends requests for older entries to other members
 //   backfill.ts       copies the older entries that this node lacks, with read-ahead.ts
-//   catch-up.ts       sends the newest entries to a member that lags, which waits for them in awaited-page.ts
+//   catch-up.ts       sends the newest entries to a member that lags, which waits for them in announced-entries.ts
 //
 // In catch-up and backfill, a page is the entries of one message. It has nothing to do with the pages of the archive
 // (../archive/). docs/internals/log.md and docs/internals/returning-node.md show how the parts work together.
@@ -349,7 +349,7 @@ export class KeptLog {
       forgottenBefore = Math.max(forgottenBefore, reply.forgottenBefore);
     }
     // This node is a member, too, and the backfill might have stored the entries during the requests.
-    const own = await storedLog.holding(from, limit);
+    const own = await storedLog.lookUp(from, limit);
     if (own.entries.length > 0) return own.entries;
     const chosen = await this.#chosenAmong([...votes, ...own.votes]);
     if (chosen !== null && chosen.length > 0) return chosen;
@@ -357,7 +357,7 @@ export class KeptLog {
     const all = [own.lacks ?? { first: from, end: from + 1 }, ...lacking.values()];
     const [first, end] = [Math.max(...all.map(({ first }) => first)), Math.min(...all.map(({ end }) => end))];
     const haveAllAnswered = own.lacks !== null && logFetcher.members.every((id) => lacking.has(id));
-    const areMembersCurrent = logFetcher.wouldKnowOfChange && logFetcher.areUnchangedSince(membersSince);
+    const areMembersCurrent = logFetcher.canConfirmMembers && logFetcher.areUnchangedSince(membersSince);
     const isNowhere = haveAllAnswered && areMembersCurrent && chosen !== null;
     // Before the instances up to `goneEnd` count as trimmed or lost, this node must know whether their values were moved.
     const goneEnd = isNowhere ? end : Math.min(end, forgottenBefore, logCache.logStart);
@@ -427,14 +427,14 @@ export class KeptLog {
     const { health, logFetcher, loop, storedLog } = this.#group;
     if (this.#activeAnswers >= ACTIVE_ANSWERS_MAX || loop.replica === null || health.isCorrupt) return;
     this.#activeAnswers++;
-    const holding = await storedLog.holding(from, limit).catch(onStoreFailure(UNKNOWN));
-    const movedChecksum = holding.lacks === null ? null : await this.#movedChecksum(from).catch(onStoreFailure(null));
+    const found = await storedLog.lookUp(from, limit).catch(onStoreFailure(UNKNOWN));
+    const movedChecksum = found.lacks === null ? null : await this.#movedChecksum(from).catch(onStoreFailure(null));
     this.#activeAnswers--;
     // If the peer's member list might be outdated, don't confirm that instances are lacking. It would report them as lost without
     // having asked the new members.
-    const lacks = logFetcher.areUnchangedSince(membersSince) ? holding.lacks : null;
+    const lacks = logFetcher.areUnchangedSince(membersSince) ? found.lacks : null;
     const { forgottenBefore } = this.#index;
-    loop.send(peer, { type: 'log-reply', id, ...holding, lacks, forgottenBefore, movedChecksum });
+    loop.send(peer, { type: 'log-reply', id, ...found, lacks, forgottenBefore, movedChecksum });
   }
 
   /**

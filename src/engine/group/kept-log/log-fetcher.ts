@@ -58,7 +58,7 @@ export class LogFetcher {
    * If most voters have lost their disks, there's no quorum until the group is recovered. The remaining voters are then trusted,
    * unless some node claims to have a longer log.
    */
-  get wouldKnowOfChange(): boolean {
+  get canConfirmMembers(): boolean {
     const { loop, tracker } = this.#group;
     return tracker.hasQuorum() || (tracker.liveVoters().length > 0 && loop.replica?.missing === 0);
   }

@@ -51,10 +51,10 @@ type Ranges = readonly InstanceRange[];
  * What a store has at a requested instance: the entries from there on, or else the range that it lacks and any vote for that
  * instance.
  */
-export type Holding = Pick<LogReply, 'entries' | 'lacks' | 'votes'>;
+export type LookupResult = Pick<LogReply, 'entries' | 'lacks' | 'votes'>;
 
 /** The answer of a store that can't tell what it has. */
-export const UNKNOWN: Holding = { entries: [], lacks: null, votes: [] };
+export const UNKNOWN: LookupResult = { entries: [], lacks: null, votes: [] };
 
 /**
  * To measure a run of damaged records, at most this many are read on each side of the first. A longer run takes several requests.
@@ -89,7 +89,7 @@ export class StoredLog {
   #extending: Promise<unknown> = Promise.resolve();
   /** Number of trims in progress. */
   #runningTrims = 0;
-  #cuts = 0;
+  #generation = 0;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -207,7 +207,7 @@ export class StoredLog {
   /** Returns the newest record, if that's a vote. Throws if the store fails. */
   async readOpenVote(): Promise<Entry | undefined> {
     const [vote] = this.#openVote;
-    return vote && (await this.holding(vote.first, 1)).votes[0];
+    return vote && (await this.lookUp(vote.first, 1)).votes[0];
   }
 
   /** Called when another member has confirmed the open vote, so that `detach` keeps it as an entry. */
@@ -235,7 +235,7 @@ export class StoredLog {
    * Returns the entries from `from` on, or else the range that this store lacks around `from`. Returns neither if it can't tell
    * yet. Throws if the store fails.
    */
-  async holding(from: InstanceId, limit: number): Promise<Holding> {
+  async lookUp(from: InstanceId, limit: number): Promise<LookupResult> {
     const absent = this.#absentAround(from);
     if (absent !== undefined) return absent === null ? UNKNOWN : this.#lacking(from, absent);
     const entries = await this.read(from, Math.min(limit, TEACH_ENTRIES_MAX), TEACH_BYTES_MAX);
@@ -252,7 +252,7 @@ export class StoredLog {
    * Returns the answer for an instance in the range `absent`. The reported range never extends over a vote or an arriving entry,
    * so a reader has to ask for that instance separately, and doesn't count it as lost with its neighbors.
    */
-  async #lacking(from: InstanceId, absent: InstanceRange): Promise<Holding> {
+  async #lacking(from: InstanceId, absent: InstanceRange): Promise<LookupResult> {
     const { id, store } = this.#group;
     const lacks = rangeAt(without([absent], [...this.#undecided, ...this.#openVote, ...this.#arriving]), from);
     if (lacks !== undefined) return { ...UNKNOWN, lacks };
@@ -284,8 +284,8 @@ export class StoredLog {
   // ------------------------------------------------------------------------------------ changing it
 
   /** Incremented by each trim and installation, after which an extension that was planned earlier might not fit the log. */
-  get cuts(): number {
-    return this.#cuts;
+  get generation(): number {
+    return this.#generation;
   }
 
   /**
@@ -298,7 +298,7 @@ export class StoredLog {
     const vote = this.#isVoteProven ? [] : open;
     const log = { first, end: this.#chosenEnd + open.length - vote.length };
     this.#chosen = [...clipRanges(this.#chosen, { first: 0, end: log.first }), log];
-    this.#cuts++;
+    this.#generation++;
     const marks = this.#mark(this.#holes, unionOf(this.#undecided, vote));
     this.#detaching = this.#flush([{ type: 'begin', instance, detachesBefore: log.end + vote.length }, ...marks]);
     return this.#detaching;
@@ -314,7 +314,7 @@ export class StoredLog {
     logCache.beginsAt(before);
     this.#chosen = clipRanges(this.#chosen, { first: before, end: END_OF_LOG });
     this.#arriving = clipRanges(this.#arriving, { first: before, end: END_OF_LOG });
-    this.#cuts++;
+    this.#generation++;
     this.#runningTrims++;
     try {
       await this.#extending;
@@ -326,11 +326,11 @@ export class StoredLog {
 
   /**
    * Makes the log begin at `range.first` instead of `range.end`. Each instance in between must be detached, or among the entries
-   * or the holes. Returns false without writing anything if `cuts` has changed, or a trim is running.
+   * or the holes. Returns false without writing anything if `generation` has changed, or a trim is running.
    */
-  async extend(range: InstanceRange, entries: readonly Entry[], holes: Ranges, cuts: number): Promise<boolean> {
+  async extend(range: InstanceRange, entries: readonly Entry[], holes: Ranges, generation: number): Promise<boolean> {
     const { logCache } = this.#group;
-    if (cuts !== this.#cuts || this.#runningTrims > 0) return false;
+    if (generation !== this.#generation || this.#runningTrims > 0) return false;
     const detaching = this.#detaching;
     this.#arriving = [range];
     const written = this.#write(entries, holes, { type: 'extend', instance: range.first, before: range.end });

@@ -89,7 +89,7 @@ export class Trimmer implements StoreUser {
   }
 
   /** Called every second while the store is short of space. */
-  giveBack(): void {
+  freeSpace(): void {
     if (this.#group.capacity.free <= 0) this.consider(true);
     this.#group.checkpoints().consider();
     this.#group.considerMove();
@@ -135,10 +135,10 @@ export class Trimmer implements StoreUser {
    */
   #mayEvict(before: InstanceId): boolean {
     const { copyTracker, originals, replicated, self, storedLog } = this.#group;
-    if (!this.#awaitsPages) return copyTracker.canDoWithout(self, before);
+    if (!this.#awaitsPages) return copyTracker.hasEnoughCopiesWithout(self, before);
     const [pages] = originals.pages;
     if (pages === undefined || before <= (storedLog.ranges[0]?.first ?? before)) return false;
-    if (!copyTracker.canDoWithout(self, Math.max(before, pages.end))) return false;
+    if (!copyTracker.hasEnoughCopiesWithout(self, Math.max(before, pages.end))) return false;
     return replicated.features.archive?.hasHoles !== true && !copyTracker.isAnyLostIn(pages);
   }
 

@@ -5,7 +5,8 @@
 // last instance. If the value loses, the node dies, or a command doesn't fit, the work is still in the state, and the next value of any node
 // gets it. That is why there are no retries here, and why nothing piles up while a disk stalls.
 //
-//   applied instance ──> plan(): when does this node propose? ──> deadline ──> NextValue ──> take() ──> the first commands of the value
+//   applied instance ──> plan(): when does this node propose? ──> deadline ──> ProposalDispatcher ──> take()
+//     ──> the first commands of the value
 //
 // Safety doesn't depend on this class. Appending events removes them from the outbox (state/outbox.ts), and a timer's command only has an
 // effect if that timer is still due when it's applied (node/defined-machine.ts). This class only decides three things:

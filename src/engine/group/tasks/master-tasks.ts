@@ -38,7 +38,7 @@ export interface MasterTask {
    * Checks the group and takes the next step. `isFirst`: this node has just become master, or the task had no work for a while,
    * so its earlier observations are outdated.
    */
-  readonly look: (now: Millis, isFirst: boolean) => void;
+  readonly run: (now: Millis, isFirst: boolean) => void;
 }
 
 export class MasterTasks {
@@ -60,7 +60,7 @@ export class MasterTasks {
       const next = now < at ? at : now + task.everyMs;
       this.#nextRunAt.set(task, next);
       this.#deadlines.setBy('tasks', next);
-      if (now >= at) task.look(now, now >= at + task.everyMs);
+      if (now >= at) task.run(now, now >= at + task.everyMs);
     }
   }
 }
@@ -113,9 +113,9 @@ export function placeMaster(
   const wanted = (): NodeId | null => {
     const { preferred } = master;
     if (preferred !== null && preferred !== self) return preferred;
-    return admission.takesAll(0) ? lessBusy() : (admission.substitutes(0).find(isFit) ?? null);
+    return admission.admitsAll(0) ? lessBusy() : (admission.betterProposers(0).find(isFit) ?? null);
   };
-  const look = (now: Millis, isFirst: boolean) => {
+  const run = (now: Millis, isFirst: boolean) => {
     const successor = wanted();
     if (successor === null || !isFit(successor)) {
       fit = null;
@@ -130,12 +130,12 @@ export function placeMaster(
     triedAt = now;
     master.resign(successor);
   };
-  return { everyMs: 200, hasWork: () => wanted() !== null, look };
+  return { everyMs: 200, hasWork: () => wanted() !== null, run };
 }
 
 /** Tells `main` what it has to know about a group that has its own servers. */
 export function reportToMain({ placement }: Pick<GroupComponents, 'placement'>): MasterTask {
-  return { everyMs: 200, hasWork: () => placement?.hasNews() === true, look: () => placement?.report() };
+  return { everyMs: 200, hasWork: () => placement?.hasUnreportedChange() === true, run: () => placement?.report() };
 }
 
 const NOT_YET = Number.POSITIVE_INFINITY;
@@ -240,7 +240,7 @@ export function reconcileMembers(
       (placement !== null && changesOfMain(placement.members()).length > 0)
     );
   };
-  const look = (_now: Millis, isFirst: boolean) => {
+  const run = (_now: Millis, isFirst: boolean) => {
     // A master without a vote hands the lease over. Requests take the vote first and leave this step to the task, so that a
     // request that is refused or cancelled doesn't change the master.
     if (!hasVote()) return master.resign(master.successorOf(self));
@@ -264,7 +264,7 @@ export function reconcileMembers(
     }
     group.propose(MEMBERSHIP, jsonDraft(change), isWanted);
   };
-  return { everyMs: 200, hasWork, look };
+  return { everyMs: 200, hasWork, run };
 }
 
 /** Whether the master has to check this member at intervals. Standbys only get a vote from the master of `main`. */

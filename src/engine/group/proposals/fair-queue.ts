@@ -19,7 +19,7 @@ const SHARED_COMMANDS_PER_MS = 10;
 /** The limit applies for this long after two different callers have added proposals one after the other. */
 const SHARED_MS = 1000;
 
-export class ProposalLine {
+export class FairQueue {
   readonly #clock: Pick<Clock, 'now'>;
   /** Sorted by position. Some may be settled already. */
   #waiting: Proposal[] = [];

@@ -11,7 +11,7 @@ import type { GroupComponents } from '../group-components.js';
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'clock' | 'loop'>;
 
-export class AwaitedPage {
+export class AnnouncedEntries {
   readonly #group: Uses;
   #awaited: { readonly from: NodeId; readonly timer: Timer } | null = null;
 
@@ -19,7 +19,7 @@ export class AwaitedPage {
     this.#group = group;
   }
 
-  get isUnderWay(): boolean {
+  get isInFlight(): boolean {
     return this.#awaited !== null;
   }
 

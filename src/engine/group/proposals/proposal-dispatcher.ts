@@ -37,7 +37,7 @@ const RETRY_MS = 20;
 const IDLE_RETRY_MS = 1000;
 const LINGER_MS = 3;
 
-export class NextValue {
+export class ProposalDispatcher {
   readonly #group: Uses;
   /** Whether the last value of this node was proposed within LINGER_MS after the previous entry. */
   #isBackToBack = false;
@@ -71,7 +71,7 @@ export class NextValue {
   }
 
   /** Called instead of `decide` while the store is away, so that another node proposes for this one. */
-  passOn(now: Millis): void {
+  forwardWithoutStore(now: Millis): void {
     const { forwarder } = this.#group;
     const substitute = forwarder.substitute(now);
     if (substitute !== null) forwarder.forwardTo(substitute, now);
