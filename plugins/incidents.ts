@@ -29,7 +29,7 @@ export class Incidents {
   }
 
   /** Must be called every few seconds with all checks. Groups with the same problem share a line. */
-  look(checks: readonly ReadyCheck[], now: number): void {
+  update(checks: readonly ReadyCheck[], now: number): void {
     const seen = new Set<ErrorCode>();
     for (const { name, ok, code, detail } of checks) {
       if (code === null || this.#expected.has(code) || seen.has(code)) continue;

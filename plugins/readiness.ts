@@ -35,7 +35,7 @@ export default fp(
     const startedAt = performance.now();
     const own: (() => ReadyCheck)[] = [];
     const check: NodeReadiness['check'] = () => {
-      const checks = [...app.node.ready(), ...own.map((look) => look())];
+      const checks = [...app.node.ready(), ...own.map((ownCheck) => ownCheck())];
       // Until then, the other servers of a group may only be connecting.
       hasServed ||= (performance.now() - startedAt < GONE_MS ? checks : exceptStoppedGroups(checks)).every(
         ({ ok }) => ok,
@@ -47,9 +47,9 @@ export default fp(
       incidents,
       check,
       answerTo: (request) => readyAnswer(check(), viewerOf(app.configuredTokens, app.node, request)),
-      add: (look) => void own.push(look),
+      add: (ownCheck) => void own.push(ownCheck),
     });
-    const timer = setInterval(() => incidents.look(check().checks, performance.now()), CHECK_MS);
+    const timer = setInterval(() => incidents.update(check().checks, performance.now()), CHECK_MS);
     timer.unref();
     app.addHook('onClose', async () => clearInterval(timer));
   },

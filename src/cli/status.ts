@@ -7,7 +7,7 @@ import { machineLines } from './machine-lines.js';
 import { memberLine } from './member-line.js';
 import { switchLines, upgradeLines } from './upgrade-lines.js';
 
-const LOOK_MS = 500;
+const POLL_MS = 500;
 
 export const status: Command = {
   usage: [''],
@@ -158,7 +158,7 @@ function problemOf({ id }: MemberView, group: string, nodes: readonly ClusterNod
 /** Prints the reason for waiting whenever it changes. */
 async function untilServing(problemIn: () => Promise<string | null>, waitMs: number): Promise<void> {
   const until = performance.now() + waitMs;
-  for (let shown: string | null = null; ; await pause(LOOK_MS)) {
+  for (let shown: string | null = null; ; await pause(POLL_MS)) {
     const reason = await problemIn();
     if (reason === null) return;
     if (performance.now() > until) throw new CommandFailed(`not all nodes can serve: ${reason}`);

@@ -30,7 +30,7 @@ async function open(t: TestContext, servers: Servers, settings: Readonly<Record<
 const storeKey = (index: number) => `paxmesh:{main/${'abc'[index]}}:store`;
 const recordsIn = (servers: Servers) =>
   Promise.all(servers.map((each, at) => each?.call('HGET', storeKey(at), 'pool')));
-const lookAgain = ({ nodes }: Pool) => Promise.all(nodes.map((node) => node.look()));
+const lookAgain = ({ nodes }: Pool) => Promise.all(nodes.map((node) => node.poll()));
 
 async function serversWith(t: TestContext, records: readonly (string | null)[]): Promise<readonly RedisServer[]> {
   const { servers } = await poolOf(t, records.length);

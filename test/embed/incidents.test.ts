@@ -20,7 +20,7 @@ test("a node's problem is logged once, however many groups it affects and howeve
   const full: ReadyCheck = { name: 'main/store', ok: true, code: 'store-unavailable', detail: 'add space' };
   let now = 0;
   const pass = (seconds: number, checks: readonly ReadyCheck[]) => {
-    for (const end = now + seconds * 1000; now < end; now += 1000) incidents.look(checks, now);
+    for (const end = now + seconds * 1000; now < end; now += 1000) incidents.update(checks, now);
   };
   pass(3, down);
   pass(10, []);

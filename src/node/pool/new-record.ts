@@ -25,7 +25,7 @@ export async function checkPool(options: NewRecordOptions, mustBeEmpty: boolean)
       );
     }
     // The script fails on a server that takes no writes, although it changes nothing here.
-    if (options.isWholePool) await redis.look(node, { record: null, changes: new Map(), served: '' });
+    if (options.isWholePool) await redis.readAndUpdate(node, { record: null, changes: new Map(), served: '' });
   });
 }
 

@@ -358,7 +358,7 @@ export class Compaction {
   async #quotaAllows(copiedBytes: number): Promise<boolean> {
     const { quota } = this.#store;
     // After a successful probe, the quota probably still exists, at an unknown distance, so only small copies are risked.
-    if (!quota.isReached) return !quota.isSmall || copiedBytes <= this.#log.sizes.segmentBytes;
+    if (!quota.isReached) return !quota.hasHitByteLimit || copiedBytes <= this.#log.sizes.segmentBytes;
     // Measure again, because the cached free space may be from before the quota was reached.
     const { free } = await quota.space();
     return quota.isReached && copiedBytes <= COPY_SHARE * free;

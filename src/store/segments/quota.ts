@@ -17,7 +17,7 @@ export class Quota {
    * Whether the store has ever hit a limit on bytes, as opposed to inodes. It stays set after `lift`, because the limit is
    * probably still near, so segments and the reserve are sized for the store instead of the disk.
    */
-  isSmall = false;
+  hasHitByteLimit = false;
   readonly #disk: Disk;
   /** Size of the files when a write last hit the quota. Null if none has, or if the quota was lifted since. */
   #limit: number | null = null;
@@ -40,11 +40,11 @@ export class Quota {
   /**
    * Called when a write has failed for lack of space. Returns true if it has hit a quota, or false if the disk is visibly full.
    */
-  async reach({ syscall }: NodeJS.ErrnoException): Promise<boolean> {
+  async detect({ syscall }: NodeJS.ErrnoException): Promise<boolean> {
     if (!this.#disk.traits.refusesWhenFull || (await this.#disk.space()).free < SHOWN_BYTES_MIN) return false;
     this.#limit = await this.measure();
     // A failure to create a file suggests a lack of inodes, which smaller segments would make worse.
-    this.isSmall ||= syscall !== 'open' && syscall !== 'mkdir';
+    this.hasHitByteLimit ||= syscall !== 'open' && syscall !== 'mkdir';
     return true;
   }
 

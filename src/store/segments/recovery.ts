@@ -10,7 +10,7 @@
 //   41  42    watermark 43  The log looks complete, but it once reached 43, so its end is missing.
 //
 // If only an item's content is damaged, the frame's table still says which group is affected. A missing frame or table may have
-// had a promise or a vote of any group, so all groups get a doubt. In an older segment, such a loss hides no promise, because
+// had a promise or a vote of any group, so all groups get `votesLost`. In an older segment, such a loss hides no promise, because
 // later state frames repeat them. But the lost frame may have replaced a vote that is still readable: see `markLost`.
 import type { StoreId } from '../../core/ids.js';
 import { StoreUnusable } from '../../engine/errors.js';
@@ -143,8 +143,8 @@ class Recovery {
     const end = this.#segments.at(-1);
     if (missing > 0 && end !== undefined)
       this.#recordLoss(end.positions, `the end of the log is missing (${missing} commits)`);
-    this.#state.doubtUnread();
-    if (this.#defect !== null) this.#state.doubt(this.#defect);
+    this.#state.markVotesLostIfDamaged();
+    if (this.#defect !== null) this.#state.markVotesLost(this.#defect);
     return {
       ...this.#start.header,
       state: this.#state,

@@ -95,7 +95,7 @@ export class Reserve {
   #targetFor({ total, free }: Space): number {
     if (total === Number.POSITIVE_INFINITY) return 0;
     const ofDisk = Math.min(Math.floor(total * SHARE), BYTES_MAX);
-    if (free <= LARGE_DISK_FACTOR * ofDisk && !this.#quota.isSmall) return ofDisk;
+    if (free <= LARGE_DISK_FACTOR * ofDisk && !this.#quota.hasHitByteLimit) return ofDisk;
     return Math.min(Math.max(Math.floor(this.#quota.bytes * STORE_SHARE), BYTES_MIN), BYTES_MAX);
   }
 
@@ -162,7 +162,7 @@ export class Reserve {
   }
 
   async #detectQuota(failure: NodeJS.ErrnoException): Promise<boolean> {
-    const isReached = await this.#quota.reach(failure);
+    const isReached = await this.#quota.detect(failure);
     if (isReached) void this.#probeUntilLifted();
     return isReached;
   }

@@ -1,4 +1,4 @@
-// Provides the files that the log is written to. preparation.ts implements this for disks that refuse writes when they're full.
+// Provides the files that the log is written to. preallocator.ts implements this for disks that refuse writes when they're full.
 import type { Disk, DiskFile } from './disk.js';
 import { segmentFile } from './segment.js';
 

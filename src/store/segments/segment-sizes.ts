@@ -40,7 +40,7 @@ export class SegmentSizes {
 
   /** Whether a quota has reduced the segment size. Files from before that are then replaced as soon as possible. */
   get isShrunk(): boolean {
-    return this.#quota.isSmall;
+    return this.#quota.hasHitByteLimit;
   }
 }
 

@@ -12,7 +12,7 @@ const BETWEEN_PIECES_MS = 5;
 const AFTER_FAILURE_MS = 1000;
 const SPARES_MAX = 2;
 
-interface PreparationOptions {
+interface PreallocatorOptions {
   readonly sizes: SegmentSizes;
   /** If false, the frames themselves make the files grow. */
   readonly preallocates: boolean;
@@ -27,9 +27,9 @@ interface PreparedFile {
   ready: number;
 }
 
-export class Preparation implements SegmentFiles {
+export class Preallocator implements SegmentFiles {
   readonly #disk: Disk;
-  readonly #options: PreparationOptions;
+  readonly #options: PreallocatorOptions;
   readonly #zeros: Buffer;
   /** Files of former segments, or prepared by an earlier opening. */
   readonly #spares: string[];
@@ -48,7 +48,7 @@ export class Preparation implements SegmentFiles {
   #isStopped = false;
   #failure: Error | null = null;
 
-  constructor(disk: Disk, options: PreparationOptions, files: readonly string[]) {
+  constructor(disk: Disk, options: PreallocatorOptions, files: readonly string[]) {
     this.#disk = disk;
     this.#options = options;
     this.#zeros = Buffer.alloc(Math.min(PIECE_BYTES, options.sizes.segmentBytes / 8));
