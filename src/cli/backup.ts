@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { open as openFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { isPaxmeshError } from '../../packages/client/src/errors.js';
-import { type ArchiveSummary, checkDownload } from '../state/snapshot/archive.js';
+import { type BackupSummary, checkDownload } from '../state/snapshot/backup-format.js';
 import { sync, syncDirectory } from '../store/segments/durable-directory.js';
 import { CLIENT_OPTIONS, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed, print } from './command.js';
@@ -49,7 +49,7 @@ FILE, the name contains the current time.`,
   },
 };
 
-function missingLines({ missing = [], holes }: ArchiveSummary): readonly string[] {
+function missingLines({ missing = [], holes }: BackupSummary): readonly string[] {
   return [...missing.map(({ group, reason }) => `group ${group}  MISSING: ${reason}`), ...holes.map(holeLine)];
 }
 
@@ -61,7 +61,7 @@ async function writeOut(open: Source): Promise<void> {
   for (const line of missingLines(header)) process.stderr.write(`${line}\n`);
 }
 
-async function save(open: Source, file: string, progress: Progress): Promise<ArchiveSummary> {
+async function save(open: Source, file: string, progress: Progress): Promise<BackupSummary> {
   // A backup replaces an older one, but must not replace a device such as /dev/null.
   const last = await stat(file).catch(() => null);
   if (last !== null && !last.isFile()) throw new CommandFailed(`${file} is not a regular file`);
@@ -93,7 +93,7 @@ async function save(open: Source, file: string, progress: Progress): Promise<Arc
  * Returns the header of a complete backup. Otherwise throws CommandFailed, with `note` at the end if a part has
  * arrived.
  */
-async function receive(open: Source, write: (piece: Uint8Array) => Promise<void>, note = ''): Promise<ArchiveSummary> {
+async function receive(open: Source, write: (piece: Uint8Array) => Promise<void>, note = ''): Promise<BackupSummary> {
   let isBegun = false;
   const written = (async function* () {
     for await (const piece of open()) {

@@ -1,6 +1,6 @@
 // Shows the progress of backups and restores.
 import { describeRange } from '../engine/ranges.js';
-import type { ArchivedHole } from '../state/snapshot/archive.js';
+import type { BackupHole } from '../state/snapshot/backup-format.js';
 
 const PROGRESS_MS = 200;
 
@@ -35,6 +35,6 @@ export function sizeOf(bytes: number): string {
   return bytes < 1_000_000 ? `${bytes} bytes` : `${(bytes / 1_000_000).toFixed(1)} MB`;
 }
 
-export function holeLine({ group, first, next }: ArchivedHole): string {
+export function holeLine({ group, first, next }: BackupHole): string {
   return `group ${group}  HOLE: no member could read ${describeRange({ first, end: next })}`;
 }

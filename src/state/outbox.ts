@@ -120,12 +120,12 @@ export class Outbox {
       kind: 'outbox',
       format: FORMAT,
       blank: BLANK,
-      moved: (former, next) => {
+      onChange: (former, next) => {
         this.#ordered.replace(former, next);
         if (former !== undefined) this.#count(former, -1);
         if (next !== undefined) this.#count(next, 1);
       },
-      rowSet: (former, next) => {
+      onCommit: (former, next) => {
         if (former !== undefined && next === undefined) this.#appended(former.instance, applying().instance);
       },
     });

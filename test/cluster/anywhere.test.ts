@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import type { ClusterNode, GroupStatus } from '../../src/engine/views.js';
-import { checkArchive } from '../../src/state/snapshot/archive.js';
+import { checkBackup } from '../../src/state/snapshot/backup-format.js';
 import { inWorld } from '../world/tests.js';
 import { Cluster } from './cluster.js';
 import { keeper } from './keeper.js';
@@ -129,7 +129,7 @@ test('lists, metrics and backups have the groups of all servers', async () => {
   assert.doesNotMatch(await (await fetch(`${a.url}/metrics`)).text(), /acme/);
   const backup = Buffer.from(await (await get('/v1/backup')).arrayBuffer());
   assert.deepEqual(
-    (await checkArchive(Readable.from([backup]))).groups.map(({ group }) => group),
+    (await checkBackup(Readable.from([backup]))).groups.map(({ group }) => group),
     names,
   );
   assert.ok(backup.includes('{"order":17}'));

@@ -9,7 +9,7 @@ import { holesIn } from '../../src/engine/group/kept-log/gaps.js';
 import { damageOf } from '../../src/engine/offline/check-store.js';
 import { pageOf } from '../../src/features/streams/reading.js';
 import type { Stream } from '../../src/features/streams/streams.js';
-import { checkArchive } from '../../src/state/snapshot/archive.js';
+import { checkBackup } from '../../src/state/snapshot/backup-format.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { STREAM } from '../../src/state/stream-values.js';
 import { Cluster } from '../sim/cluster.js';
@@ -313,7 +313,7 @@ test('a backup lists its holes, and a restore passes them', async () => {
   let backup = await backupOf(cluster);
   await mustHaveHole(cluster, first + 5);
   for (const seed of [2, 3]) {
-    assert.deepEqual((await checkArchive(Readable.from([backup]))).holes, [
+    assert.deepEqual((await checkBackup(Readable.from([backup]))).holes, [
       { group: 'main', first: first + 5, next: first + 6 },
       { group: 'main', first: first + 20, next: first + 22 },
     ]);

@@ -13,7 +13,7 @@ function stateAfter(instances: number): TableState {
     state.outbox.add({ instance, index: 0, machine: 'm', isOfTimer: false, events: [['s', 'json', '1', null]] });
     const mark = state.tables.begin();
     state.run(COMMAND, { instance: instance + 1, index: 0, timeMs: 0 });
-    const changes = state.tables.written(mark, [], 1);
+    const changes = state.tables.changesSince(mark, [], 1);
     state.tables.undo(mark);
     state.begin(instance + 1, 0);
     state.setRows(changes, []);

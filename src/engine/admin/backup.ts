@@ -9,7 +9,7 @@
 //     +------------------------- each group's log is held against trimming ----------------------------+
 //
 // `main` comes first, because its state lists the other groups. Each group is captured at its own instance, so a backup isn't
-// atomic across groups. Another host sends its groups through a tunnel, as an archive of their own, which this node merges into
+// atomic across groups. Another host sends its groups through a tunnel, as a backup of their own, which this node merges into
 // its stream.
 //
 // A captured state can refer to values that expire before the download reaches them. The node that captured a group therefore
@@ -31,12 +31,12 @@
 import { finished, pipeline } from 'node:stream/promises';
 import type { InstanceId, NodeId } from '../../core/ids.js';
 import {
-  type ArchivedGroup,
-  type ArchivedValues,
+  type BackupGroup,
+  type BackupValues,
   type MissingGroup,
-  readArchive,
-  writeArchive,
-} from '../../state/snapshot/archive.js';
+  readBackup,
+  writeBackup,
+} from '../../state/snapshot/backup-format.js';
 import { SnapshotFailed } from '../../state/snapshot/group-snapshot.js';
 import { type GroupList, MAIN } from '../../state/system/groups.js';
 import { InstanceLost, isErrorCode, lossOf, PaxmeshError, StoreUnusable, storeUnavailable } from '../errors.js';
@@ -88,8 +88,8 @@ export interface BackupOptions {
  * from one tunnel.
  */
 interface Captured {
-  readonly groups: readonly { readonly described: ArchivedGroup; readonly state: AsyncIterable<Uint8Array> }[];
-  readonly log?: AsyncIterable<ArchivedValues>;
+  readonly groups: readonly { readonly described: BackupGroup; readonly state: AsyncIterable<Uint8Array> }[];
+  readonly log?: AsyncIterable<BackupValues>;
   readonly missing?: readonly MissingGroup[] | undefined;
 }
 
@@ -119,7 +119,7 @@ export async function backUp(
     const shouldRetry = attempt < ATTEMPTS_MAX && missing.some(({ code }) => RETRYABLE_CODES.includes(code));
     const [first] = missing;
     if (first === undefined || (isPartial && !shouldRetry && first.group !== MAIN))
-      return archiveOf(captured, uses, end);
+      return backupOf(captured, uses, end);
     end();
     for (const { group } of missing) uses.hosts.forget(group);
     if (!shouldRetry) throw refusalOf(first, missing.slice(1));
@@ -170,7 +170,7 @@ function asMissing(names: readonly string[]): (error: unknown) => Captured {
 }
 
 /**
- * Serves this node's groups to other nodes that are making a backup. Each call gets a complete archive, whose header lists the
+ * Serves this node's groups to other nodes that are making a backup. Each call gets a complete backup, whose header lists the
  * requested groups that couldn't be captured.
  */
 export function serveBackups(uses: BackupUses): void {
@@ -187,21 +187,21 @@ export function serveBackups(uses: BackupUses): void {
       if (error.code === 'ERR_STREAM_PREMATURE_CLOSE') return;
       uses.trace({ name: 'backup-failed', level: 'warn', fields: { reason: String(error) } });
     };
-    if (await writeResult(tunnel, captureAll)) await pipeline(archiveOf(captured, uses), tunnel).catch(failed);
+    if (await writeResult(tunnel, captureAll)) await pipeline(backupOf(captured, uses), tunnel).catch(failed);
     else tunnel.end();
   });
 }
 
-/** Reads the header of another host's archive. Its states and its log are read from the tunnel as the caller consumes them. */
+/** Reads the header of another host's backup. Its states and its log are read from the tunnel as the caller consumes them. */
 async function readRemoteCapture(tunnel: Tunnel): Promise<Captured> {
-  const { header, groups, log } = await readArchive(tunnel);
+  const { header, groups, log } = await readBackup(tunnel);
   const sections = groups[Symbol.asyncIterator]();
   async function* nextState(): AsyncGenerator<Uint8Array> {
     const { done, value } = await sections.next();
     if (done !== true) yield* value.chunks;
   }
-  async function* values(): AsyncGenerator<ArchivedValues> {
-    // The archive's log can only be read after the iterator of its states has reached its end.
+  async function* values(): AsyncGenerator<BackupValues> {
+    // The backup's log can only be read after the iterator of its states has reached its end.
     await sections.next();
     yield* log;
   }
@@ -209,7 +209,7 @@ async function readRemoteCapture(tunnel: Tunnel): Promise<Captured> {
   return { groups: states, log: values(), missing: header.missing };
 }
 
-async function* archiveOf(
+async function* backupOf(
   captured: readonly Captured[],
   { node, version, protocol, clock }: BackupUses,
   end?: () => void,
@@ -224,12 +224,12 @@ async function* archiveOf(
     groups: groups.map(({ described }) => described),
     ...(missing.length > 0 && { missing }),
   };
-  async function* logs(): AsyncGenerator<ArchivedValues> {
+  async function* logs(): AsyncGenerator<BackupValues> {
     for (const { log = [] } of captured) yield* log;
   }
   const states = groups.map(({ state }) => state);
   try {
-    yield* writeArchive(header, states, logs());
+    yield* writeBackup(header, states, logs());
   } finally {
     end?.();
   }
@@ -292,7 +292,7 @@ async function* keptValues(
   { keptLog: log, machines }: Group,
   budget: WorkBudget,
   { from, through, holes }: { from: InstanceId; through: InstanceId; holes: readonly InstanceRange[] },
-): AsyncGenerator<ArchivedValues> {
+): AsyncGenerator<BackupValues> {
   let next = from;
   while (next <= through) {
     const entries = await log.read(next, Math.min(through - next + 1, PAGE_INSTANCES), PAGE_BYTES).catch(lossOf);

@@ -1,7 +1,13 @@
 // The commands of `$archive`, and the rows that say where the moved values of streams are. state/stream-archive.ts explains the design.
 import { BadCommand } from '../../base/checks.js';
 import type { InstanceId } from '../../core/ids.js';
-import type { BuiltInMachine, DroppedValues, Ground, OldestValue, WriteContext } from '../../state/built-in-machine.js';
+import type {
+  BuiltInMachine,
+  DroppedValues,
+  FeatureContext,
+  OldestValue,
+  WriteContext,
+} from '../../state/built-in-machine.js';
 import {
   type IdRange,
   isHole,
@@ -64,7 +70,7 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
   liveBytes = 0;
   lastCutAt: InstanceId = -1;
   readonly diedAt: StreamArchive['diedAt'];
-  readonly #ground: Ground;
+  readonly #context: FeatureContext;
   readonly #streams: ArchivedStreams;
   readonly #heads: Table<Head>;
   readonly #pages: Table<PageRow>;
@@ -74,19 +80,19 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
   #head = EMPTY;
   #pagesWithHoles = 0;
 
-  constructor(ground: Ground, streams: ArchivedStreams) {
-    this.#ground = ground;
+  constructor(context: FeatureContext, streams: ArchivedStreams) {
+    this.#context = context;
     this.#streams = streams;
     this.diedAt = (instance, value) => streams.diedAt(instance, value);
-    this.#heads = new Table(ground.tables, {
+    this.#heads = new Table(context.tables, {
       ...HEADS,
-      moved: (_former, next) => {
+      onChange: (_former, next) => {
         this.#head = next ?? EMPTY;
       },
     });
-    this.#pages = new Table<PageRow>(ground.tables, {
+    this.#pages = new Table<PageRow>(context.tables, {
       ...PAGES,
-      moved: (former, next) => {
+      onChange: (former, next) => {
         for (const list of [this.#byRange, this.#byRangeBackward, this.#byAge]) list.replace(former, next);
         this.bytes += (next?.bytes ?? 0) - (former?.bytes ?? 0);
         this.#pagesWithHoles += Number(next?.hasHoles === true) - Number(former?.hasHoles === true);
@@ -170,7 +176,7 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
     if (this.range === null && end <= this.#oldestValue) return outdated('these values were deleted in the meantime');
     const { move, pieces } = this.#withoutDead(given);
     const dropped = this.#describe(move.dropped, end);
-    for (const machine of this.#ground.machines.values()) machine.valuesDropped?.(dropped);
+    for (const machine of this.#context.machines.values()) machine.valuesDropped?.(dropped);
     for (const page of this.pagesFrom(first)) {
       if (page.first >= end) break;
       this.#pages.set(String(page.end), page.end <= end ? undefined : { ...page, first: end });
@@ -178,7 +184,7 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
     const row = rowOf(pieces, instance, move.page.length);
     if (row !== null) {
       this.#pages.set(String(row.end), row);
-      this.#ground.streamValues.addPage(move.page);
+      this.#context.streamValues.addPage(move.page);
     }
     const former = this.range ?? { first, end };
     this.#heads.set(HEAD, { first: former.first, end: Math.max(former.end, end), changedAt: instance });

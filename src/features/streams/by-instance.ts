@@ -23,8 +23,8 @@ export class ByInstance<Row> {
     return this.#list.first;
   }
 
-  /** Must be passed to the table as its option `moved`. */
-  readonly moved = (former: Row | undefined, next: Row | undefined, name: string): void => {
+  /** Must be passed to the table as its option `onChange`. */
+  readonly onChange = (former: Row | undefined, next: Row | undefined, name: string): void => {
     const before = former === undefined ? undefined : this.#instanceOf(former);
     const after = next === undefined ? undefined : this.#instanceOf(next);
     if (before === after) return;

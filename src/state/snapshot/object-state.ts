@@ -1,7 +1,7 @@
 // Validates and checksums the state of a machine from `defineMachine`. Its snapshots use the serializer of Node.js, which
 // silently turns an instance of a class into a plain object, so this walk refuses everything that wouldn't be restored unchanged.
 import { crc32 } from 'node:zlib';
-import { spread, sumOfText } from '../tables/text-bytes.js';
+import { mix, sumOfText } from '../tables/text-bytes.js';
 
 /** Twice the maximum depth of a command. A limit is needed because the serializer can write more levels than it can read back. */
 const DEPTH_MAX = 1000;
@@ -106,7 +106,7 @@ class Walk {
     for (const name of Object.keys(object)) {
       try {
         if (getterOf.call(object, name) !== undefined) throw new Unsupported('is a getter');
-        sum = (sum + spread(sumOfText(name, this.sum(object[name], depth)))) | 0;
+        sum = (sum + mix(sumOfText(name, this.sum(object[name], depth)))) | 0;
       } catch (error) {
         throw at(`.${name}`, error);
       }
@@ -141,7 +141,7 @@ class Walk {
 }
 
 function next(sum: number, item: number): number {
-  return spread(Math.imul(sum, 31) + item);
+  return mix(Math.imul(sum, 31) + item);
 }
 
 function sumOfNumber(number: number): number {

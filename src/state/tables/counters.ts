@@ -27,7 +27,7 @@ export class Counters {
       kind: 'numbers',
       format: FORMAT,
       blank: BLANK,
-      moved: (_, next = BLANK) => {
+      onChange: (_, next = BLANK) => {
         this.row = next;
       },
     });

@@ -33,7 +33,7 @@ export function sumOfCharacters(text: string, start: number): number {
  * Mixes the bits of a checksum (the finalizer of MurmurHash3). Must be applied to each checksum before several are added up, or
  * the sum could stay the same when two rows swap their values.
  */
-export function spread(sum: number): number {
+export function mix(sum: number): number {
   const half = Math.imul(sum ^ (sum >>> 16), 0x85ebca6b);
   const whole = Math.imul(half ^ (half >>> 13), 0xc2b2ae35);
   return whole ^ (whole >>> 16);

@@ -34,7 +34,7 @@ export function changesIn({ bytes }: Pick<Value, 'bytes'>): Change[] {
   if (!touchesMembership(bytes)) return [];
   // A command that its proposer has refused has no change in it.
   const commands = unpackBatch(bytes).commands.filter(
-    ({ machine, done }) => machine === MEMBERSHIP && done === undefined,
+    ({ machine, executionResult }) => machine === MEMBERSHIP && executionResult === undefined,
   );
   return commands.map((command) => ({ ...JSON.parse(Buffer.from(command.bytes).toString('utf8')), command }));
 }

@@ -195,7 +195,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a move ignores the consumers that its own instance creates',
-    { 'filters-follow-commands': ['moved', 'rowSet'] },
+    { 'filters-follow-commands': ['onChange', 'onCommit'] },
     READERS,
     'a move drops what has died since it was prepared, and tells a consumer that is created in its instance',
   ),

@@ -14,7 +14,7 @@ import { readValue } from '../../../state/format/batch.js';
 import { readSections } from '../../../state/format/sections.js';
 import { GroupMetadata } from '../../../state/metadata/group-metadata.js';
 import type { ReplayContext } from '../../../state/replay-context.js';
-import { METADATA, type StandIns } from '../../../state/snapshot/group-snapshot.js';
+import { METADATA, type ShadowSnapshots } from '../../../state/snapshot/group-snapshot.js';
 import {
   type AgreedVersion,
   canSnapshot,
@@ -44,7 +44,7 @@ export class ShadowLost extends Error {
 /** The shadows as the source of one checkpoint. */
 export interface ShadowSource {
   /** Snapshots by machine name, to be read after `replay`. Reading throws ShadowLost. */
-  readonly chunks: StandIns;
+  readonly chunks: ShadowSnapshots;
   /** Replays the log up to the instance that the real machines had reached when `asSource` was called. Throws ShadowLost. */
   replay(isWanted: () => boolean): Promise<void>;
 }
@@ -143,8 +143,8 @@ export class Shadows {
     for (const [index, command] of commands.entries()) {
       if (slices.isOver()) await slices.next();
       const machine = state.machines.get(command.machine);
-      // For a user's machine, `done` means that the proposer refused the command, so the real machine never saw it.
-      if (machine === undefined || command.done !== undefined) continue;
+      // For a user's machine, `executionResult` means that the proposer refused the command, so the real machine never saw it.
+      if (machine === undefined || command.executionResult !== undefined) continue;
       const version = Math.max(agreedIn(state, machine.name).version, command.version ?? 1);
       state.versions.set(machine.name, version);
       if (this.#replay?.wasWithheld(instance, index)) continue;

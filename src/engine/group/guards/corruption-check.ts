@@ -92,7 +92,7 @@ export class CorruptionCheck {
 
   #digests(instance: InstanceId): readonly MachineDigest[] | null {
     const { replicated, trace } = this.#group;
-    if (!replicated.isWhole) return null;
+    if (!replicated.isConsistent) return null;
     try {
       return replicated.snapshots.digests();
     } catch (error) {

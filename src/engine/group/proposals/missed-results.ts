@@ -9,7 +9,7 @@ import type { InstanceId, Millis } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
 import { readValue } from '../../../state/format/batch.js';
 import type { Command } from '../../../state/format/command.js';
-import { outcomeOfDone } from '../../../state/format/done.js';
+import { recordedOutcomeOf } from '../../../state/format/execution-result.js';
 import { LOG } from '../../../state/log.js';
 import { type AppliedCommand, type CommandOutcome, type RefusalCode, refused } from '../../../state/outcome.js';
 import { PaxmeshError } from '../../errors.js';
@@ -153,9 +153,9 @@ export class MissedResults {
   }
 
   /** Returns as much of the outcome as the log has, or null if the command only repeats an earlier one. */
-  #outcomeOf({ machine, done }: Command, refusal: RefusalCode | undefined): CommandOutcome | null {
+  #outcomeOf({ machine, executionResult }: Command, refusal: RefusalCode | undefined): CommandOutcome | null {
     if (refusal === 'duplicate' || refusal === 'idempotency-replayed') return null;
-    const outcome = done === undefined ? null : outcomeOfDone(done);
+    const outcome = executionResult === undefined ? null : recordedOutcomeOf(executionResult);
     if (outcome !== null) return outcome.applied && outcome.isBrief ? WITHOUT_RESULT : outcome;
     if (refusal !== undefined) {
       const known = refused(refusal, `the command was refused, but the reason is not known, because ${SKIPPED}`);

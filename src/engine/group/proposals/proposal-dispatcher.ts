@@ -115,7 +115,7 @@ export class ProposalDispatcher {
   #waitingValue(replica: Replica, isForwarding: boolean, now: Millis): Value | null {
     const { builder, health, queue, replicated, rounds, time } = this.#group;
     const { timeMs } = time;
-    const isApplied = replicated.applied === replica.open - 1 && replicated.isWhole && !health.isCorrupt;
+    const isApplied = replicated.applied === replica.open - 1 && replicated.isConsistent && !health.isCorrupt;
     const mayWait = isApplied && !isForwarding;
     if (mayWait && this.#waitForMore(now)) return null;
     // Commands must run on the state after the previous instance, so they wait until it's applied. The engine's system commands

@@ -8,7 +8,7 @@ import { PROTOCOLS } from '../format/protocol.js';
 import { readSections, type Section, SnapshotDamaged, writeSections } from '../format/sections.js';
 import { VALUE_BYTES_CEILING } from '../value-limit.js';
 
-export interface ArchivedGroup {
+export interface BackupGroup {
   readonly group: GroupId;
   /** Id of the cluster that the backup comes from. */
   readonly gid: string | null;
@@ -30,7 +30,7 @@ export interface MissingGroup {
 }
 
 /** Later releases may add members, but must not change these. */
-export interface ArchiveHeader {
+export interface BackupHeader {
   /** The protocol that the cluster had switched to. */
   readonly protocol: number;
   /** The version that wrote it. */
@@ -39,13 +39,13 @@ export interface ArchiveHeader {
   /** Wall clock, ISO 8601, for people. */
   readonly takenAt: string;
   /** In the order of their sections. */
-  readonly groups: readonly ArchivedGroup[];
+  readonly groups: readonly BackupGroup[];
   /** Only in a partial backup. */
   readonly missing?: readonly MissingGroup[];
 }
 
 /** Instances that no member could read. */
-export interface ArchivedHole {
+export interface BackupHole {
   readonly group: GroupId;
   /** The first lost instance and the next one after the hole, by the ids that readers know. */
   readonly first: InstanceId;
@@ -53,28 +53,28 @@ export interface ArchivedHole {
 }
 
 /** The values of consecutive instances, or a hole. The pieces of a group have no gaps, and end with its last instance. */
-export interface ArchivedValues {
+export interface BackupValues {
   readonly group: GroupId;
   readonly from: InstanceId;
   readonly values: readonly Value[];
   /** Set in a piece without values, which stands for `count` instances. */
-  readonly hole?: Omit<ArchivedHole, 'group'> & { readonly count: number };
+  readonly hole?: Omit<BackupHole, 'group'> & { readonly count: number };
 }
 
-/** What a whole archive says about itself. */
-export interface ArchiveSummary extends ArchiveHeader {
-  readonly holes: readonly ArchivedHole[];
+/** What a whole backup says about itself. */
+export interface BackupSummary extends BackupHeader {
+  readonly holes: readonly BackupHole[];
 }
 
 /**
  * A backup that is being read. The caller must read `groups` and then `log` to their ends, because only that proves it complete.
  */
-export interface Archive {
-  readonly header: ArchiveHeader;
+export interface Backup {
+  readonly header: BackupHeader;
   /** One section for each group of the header, in its order. */
   readonly groups: AsyncIterable<Section>;
   /** Each piece is checked before it is returned. */
-  readonly log: AsyncIterable<ArchivedValues>;
+  readonly log: AsyncIterable<BackupValues>;
 }
 
 const HEADER = 'paxmesh-backup';
@@ -85,10 +85,10 @@ const HOLE = 'hole';
 const VALUES_BYTES_MAX = 2 * VALUE_BYTES_CEILING;
 
 /** Returns the backup as a stream. `states` has a snapshot for each group of the header, in the same order. */
-export function writeArchive(
-  header: ArchiveHeader,
+export function writeBackup(
+  header: BackupHeader,
   states: readonly AsyncIterable<Uint8Array>[],
-  log?: AsyncIterator<ArchivedValues>,
+  log?: AsyncIterator<BackupValues>,
 ): AsyncIterable<Uint8Array> {
   const sections = header.groups.map(({ group }, index) => ({ name: nameOf(group), chunks: states[index] ?? [] }));
   return writeSections([{ name: HEADER, chunks: [Buffer.from(JSON.stringify(header))] }, ...sections], async () => {
@@ -100,7 +100,7 @@ export function writeArchive(
 }
 
 /** Reads the header. Throws SnapshotDamaged, now or while the rest is read, if the file is damaged, too new or not a backup. */
-export async function readArchive(stream: AsyncIterable<Uint8Array>): Promise<Archive> {
+export async function readBackup(stream: AsyncIterable<Uint8Array>): Promise<Backup> {
   const sections = readSections(stream);
   const header = await readHeader(sections);
   if (header.protocol > PROTOCOLS.newest) {
@@ -109,7 +109,7 @@ export async function readArchive(stream: AsyncIterable<Uint8Array>): Promise<Ar
     );
   }
   const names = new Set(header.groups.map(({ group }) => group));
-  let next: ArchivedValues | null = null;
+  let next: BackupValues | null = null;
   return {
     header,
     groups: (async function* () {
@@ -128,13 +128,13 @@ export async function readArchive(stream: AsyncIterable<Uint8Array>): Promise<Ar
   };
 }
 
-/** Reads an archive to its end, and passes each piece of its log to `see`. Throws SnapshotDamaged. */
-export async function checkArchive(
+/** Reads a backup to its end, and passes each piece of its log to `see`. Throws SnapshotDamaged. */
+export async function checkBackup(
   stream: AsyncIterable<Uint8Array>,
-  see?: (piece: ArchivedValues) => void,
-): Promise<ArchiveSummary> {
-  const { header, groups, log } = await readArchive(stream);
-  const holes: ArchivedHole[] = [];
+  see?: (piece: BackupValues) => void,
+): Promise<BackupSummary> {
+  const { header, groups, log } = await readBackup(stream);
+  const holes: BackupHole[] = [];
   for await (const { chunks } of groups) for await (const _ of chunks);
   for await (const piece of log) {
     addHole(holes, piece);
@@ -144,10 +144,10 @@ export async function checkArchive(
 }
 
 /** Checks only that all bytes have arrived, which also works for the backup of a later release. Throws SnapshotDamaged. */
-export async function checkDownload(stream: AsyncIterable<Uint8Array>): Promise<ArchiveSummary> {
+export async function checkDownload(stream: AsyncIterable<Uint8Array>): Promise<BackupSummary> {
   const sections = readSections(stream);
   const header = await readHeader(sections);
-  const holes: ArchivedHole[] = [];
+  const holes: BackupHole[] = [];
   for await (const { name, chunks } of sections) {
     if (name === HOLE) addHole(holes, await readHole(chunks));
     else for await (const _ of chunks);
@@ -156,19 +156,19 @@ export async function checkDownload(stream: AsyncIterable<Uint8Array>): Promise<
 }
 
 /** Adds the piece's hole to the list, and merges it with the previous one if they are adjacent. */
-function addHole(holes: ArchivedHole[], { group, hole }: ArchivedValues): void {
+function addHole(holes: BackupHole[], { group, hole }: BackupValues): void {
   if (hole === undefined) return;
   const last = holes.at(-1);
   const continued = last?.group === group && last.next === hole.first ? holes.pop() : undefined;
   holes.push({ group, first: (continued ?? hole).first, next: hole.next });
 }
 
-async function readHole(chunks: AsyncIterable<Uint8Array>): Promise<ArchivedValues> {
-  const piece = (await readJson(chunks, 'a hole')) as Partial<ArchivedValues> | null;
+async function readHole(chunks: AsyncIterable<Uint8Array>): Promise<BackupValues> {
+  const piece = (await readJson(chunks, 'a hole')) as Partial<BackupValues> | null;
   const numbers = [piece?.from, piece?.hole?.count, piece?.hole?.first, piece?.hole?.next];
   if (!numbers.every((each) => Number.isSafeInteger(each) && Number(each) >= 0))
     throw new SnapshotDamaged('a hole does not name its instances');
-  return { ...(piece as ArchivedValues), values: [] };
+  return { ...(piece as BackupValues), values: [] };
 }
 
 async function readJson(chunks: AsyncIterable<Uint8Array>, what: string): Promise<unknown> {
@@ -180,30 +180,30 @@ async function readJson(chunks: AsyncIterable<Uint8Array>, what: string): Promis
   }
 }
 
-async function readHeader(sections: AsyncIterator<Section>): Promise<ArchiveHeader> {
+async function readHeader(sections: AsyncIterator<Section>): Promise<BackupHeader> {
   const first = await sections.next();
   if (first.done === true || first.value.name !== HEADER) throw new SnapshotDamaged('this is not a Paxmesh backup');
-  const header = (await readJson(first.value.chunks, 'the header')) as Partial<ArchiveHeader>;
+  const header = (await readJson(first.value.chunks, 'the header')) as Partial<BackupHeader>;
   if (typeof header?.protocol !== 'number') throw new SnapshotDamaged('the header names no protocol');
-  if (!Array.isArray(header.groups) || !header.groups.every(isArchivedGroup)) {
+  if (!Array.isArray(header.groups) || !header.groups.every(isBackupGroup)) {
     throw new SnapshotDamaged('the header does not list its groups');
   }
   const names = header.groups.map(({ group }) => group);
   if (new Set(names).size < names.length) throw new SnapshotDamaged('the header lists a group twice');
-  return header as ArchiveHeader;
+  return header as BackupHeader;
 }
 
-function isArchivedGroup(row: unknown): boolean {
-  const { group, machines, stateBytes } = (row ?? {}) as Partial<ArchivedGroup>;
+function isBackupGroup(row: unknown): boolean {
+  const { group, machines, stateBytes } = (row ?? {}) as Partial<BackupGroup>;
   if (typeof group !== 'string' || typeof stateBytes !== 'number') return false;
   return Array.isArray(machines) && machines.every((name) => typeof name === 'string');
 }
 
-/** Returns null at the end of the archive. */
+/** Returns null at the end of the backup. */
 async function nextValues(
   sections: AsyncGenerator<Section>,
   groups: ReadonlySet<GroupId>,
-): Promise<ArchivedValues | null> {
+): Promise<BackupValues | null> {
   const { done, value: section } = await sections.next();
   if (done === true) return null;
   const { name, chunks } = section;
@@ -213,7 +213,7 @@ async function nextValues(
   return values;
 }
 
-function packValues({ group, from, values }: ArchivedValues): Buffer {
+function packValues({ group, from, values }: BackupValues): Buffer {
   const writer = new ByteWriter();
   writer.string(group);
   writer.varint(from);
@@ -225,7 +225,7 @@ function packValues({ group, from, values }: ArchivedValues): Buffer {
   return writer.take();
 }
 
-function unpackValues(packed: Buffer): ArchivedValues {
+function unpackValues(packed: Buffer): BackupValues {
   try {
     const reader = new ByteReader(packed);
     const group = reader.string();

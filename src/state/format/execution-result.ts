@@ -4,7 +4,7 @@
 import { type CommandOutcome, type FinalOutcome, REFUSAL_CODES, type RefusalCode } from '../outcome.js';
 import type { TableChanges } from '../tables/tables.js';
 
-/** Says what follows it in a `Done`. The numbers are in the log, so only append. */
+/** Says what follows it in an `ExecutionResult`. The numbers are in the log, so only append. */
 export const KIND = {
   /** The result follows. */
   applied: 0,
@@ -20,9 +20,9 @@ export const KIND = {
   briefRead: 5,
 } as const;
 
-export type Done = readonly [changes: readonly TableChanges[], kind: number, ...outcome: unknown[]];
+export type ExecutionResult = readonly [changes: readonly TableChanges[], kind: number, ...outcome: unknown[]];
 
-export function doneOf(changes: readonly TableChanges[], outcome: FinalOutcome): Done {
+export function executionResultOf(changes: readonly TableChanges[], outcome: FinalOutcome): ExecutionResult {
   if (!outcome.applied) {
     const { code, reason, details } = outcome;
     const refused = [changes, KIND.refused, REFUSAL_CODES.indexOf(code), reason] as const;
@@ -34,7 +34,7 @@ export function doneOf(changes: readonly TableChanges[], outcome: FinalOutcome):
 }
 
 /** Returns the recorded outcome, or null for a repeated idempotency key, whose outcome the caller must look up. */
-export function outcomeOfDone([, kind, result, reason, details]: Done): CommandOutcome | null {
+export function recordedOutcomeOf([, kind, result, reason, details]: ExecutionResult): CommandOutcome | null {
   switch (kind) {
     case KIND.applied:
       return { applied: true, result };
