@@ -18,7 +18,8 @@ export interface Figures {
 const STREAMS = ['orders/0', 'orders/1', 'orders/2', 'orders/3'];
 /** The writer that uses plain HTTP. It has no retries, so it shows every request that a deploy drops. */
 const PLAIN = 'plain HTTP';
-const THINK_MS = 100;
+/** The pauses between two writes. The plain writer's is shorter, so that it also hits brief gaps. */
+const THINK_MS = { plain: 100, client: 400 };
 const PLAIN_TIMEOUT_MS = 15_000;
 const CONSUMER_TIMEOUT_MS = 120_000;
 const GROUP = '/v1/groups/main';
@@ -128,7 +129,7 @@ async function keepWriting(name: string, write: (value: number) => Promise<strin
       const failure = `${code} (${error instanceof PaxmeshError ? 'client' : PLAIN})`;
       figures.failures[failure] = (figures.failures[failure] ?? 0) + 1;
     }
-    await pause(THINK_MS);
+    await pause(name === PLAIN ? THINK_MS.plain : THINK_MS.client);
   }
 }
 

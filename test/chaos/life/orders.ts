@@ -1,41 +1,11 @@
-// A state machine with events and timers, and a partitioned consumer of its events. Each order is placed by a client and shipped by a
-// timer. The group's retention is short and no event is ever deleted, so all but the newest end up in the archive.
+// The writer, the partitioned consumer and the checks for the machine `orders`. The group's retention is short and no event is ever
+// deleted, so all but the newest end up in the archive.
 import assert from 'node:assert/strict';
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
-import { type CommandContext, defineMachine, type Paxmesh } from '../../../packages/client/src/index.js';
+import type { Paxmesh } from '../../../packages/client/src/index.js';
 import { throwUnlessOutage } from '../../cluster/ledger.js';
 import { eventually } from '../../cluster/node-process.js';
-
-const STREAMS = 8;
-const SHIPPING_MS = 2000;
-const KINDS = ['placed', 'shipped'] as const;
-
-type Ship = { type: 'ship'; order: number };
-
-interface OrderEvent {
-  readonly kind: (typeof KINDS)[number];
-  readonly order: number;
-}
-
-const streamOf = (order: number): string => `order/${order % STREAMS}`;
-
-export const orders = defineMachine({
-  name: 'orders',
-  initial: () => ({ placed: 0, shipped: 0 }),
-  apply: {
-    place(state, _command: object, { append, setTimer }: CommandContext<Ship>) {
-      const order = ++state.placed;
-      append(streamOf(order), { kind: 'placed', order });
-      setTimer(String(order), SHIPPING_MS, { type: 'ship', order });
-      return order;
-    },
-    ship(state, { order }: Ship, { append }) {
-      state.shipped++;
-      append(streamOf(order), { kind: 'shipped', order });
-    },
-  },
-  query: (state) => state,
-});
+import { KINDS, type OrderEvent, orders, streamOf } from './order-machine.js';
 
 /** Places the order with this number, which must be the next one. */
 export async function placeOrder(paxmesh: Paxmesh, expected: number): Promise<void> {

@@ -1,7 +1,7 @@
 // The state machines of the soak test. The variable TALLY_VERSION selects the version of `tally` that a server was deployed with.
 import { defineMachine } from '../../../packages/client/src/index.js';
 
-export { orders } from './orders.js';
+export { orders } from './order-machine.js';
 
 const first = defineMachine({
   name: 'tally',
