@@ -38,8 +38,8 @@ export const GONE_MS = 30_000;
  */
 export const FORGOTTEN_AFTER = 20;
 /**
- * A server keeps its standby copies of placed groups until no server has come or gone for this many times FORGOTTEN_AFTER *
- * GONE_MS.
+ * New servers copy placed groups in advance, as standbys (fleet/planner.ts). Those copies are dropped once no server has come or
+ * gone for this many times FORGOTTEN_AFTER * GONE_MS.
  */
 export const STANDS_BY_FOR = 6;
 /** Limit for the number of groups that are being moved to other servers at the same time. */
@@ -47,7 +47,7 @@ export const MOVES_MAX = 8;
 /** A node that wants to join asks again after this time. Doubles up to the maximum. */
 export const JOIN_MS = 250;
 export const JOIN_MS_MAX = 5000;
-/** How long founders that join look for a cluster behind their seeds before they create one. */
+/** How long a founder that was started with `--join` looks for a running cluster at its seeds before it creates one. */
 export const SEARCH_MS = 5000;
 /** A new member that does not answer within this time counts as down. */
 export const NEW_MEMBER_MS_MAX = 4000;
@@ -59,7 +59,10 @@ export const LAG_MAX = 1000;
 export const HANDOVER_MS_MAX = 2000;
 /** Candidates for the lease wait this long for each voter ahead of them, so that they rarely compete. */
 export const CANDIDATE_MS = 120;
-/** After a lease is released, all nodes except the named successor wait this long before they try to acquire it. */
+/**
+ * After releasing the lease, its holder waits this long, but at most half a lease, before it competes for it again. If the
+ * release names a successor, so does every other node except that successor.
+ */
 export const HOLD_BACK_MS = 1500;
 /**
  * If no entry arrives for this long, the master has probably died, and another node takes over its work for the
@@ -76,7 +79,10 @@ export const APPLY_AGAIN_MS_MAX = 30_000;
 /** Disk space reserved for votes and deletes, in addition to the next checkpoint. */
 export const RESERVED_SHARE = 1 / 16;
 export const RESERVED_BYTES_MAX = 256 * MEGABYTE;
-/** A value up to this size is stored even if the disk seems full or is behind, because deletes free space. */
+/**
+ * A value up to this size can be stored even if the disk is behind or shows no free space, because it might be a delete. The last
+ * reserve limits how many are (loop/store-capacity.ts).
+ */
 export const SMALL_BYTES = 4096;
 /** A store with less free space than this is nearly full, and its logs are trimmed early to make up the difference. */
 export const SHORT_SHARE = 1 / 10;

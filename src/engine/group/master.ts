@@ -159,8 +159,8 @@ export class Master {
     // There is no lease to compete for before instance 0, which makes its proposer the first master.
     const isFounded = replica !== null && replica.membership.gid !== null;
     const isEligible = isFounded && replica.mayVote && replica.isCaughtUp && this.#health.halted === null;
-    // Don't acquire the lease before the newest membership is applied. It may have made this node a voter, which then has to wait
-    // for an extension that it wasn't asked about (LeaseKeeper.membersChanged).
+    // Don't acquire the lease before the newest membership is applied. If it has made this node a voter, the holder may have just
+    // extended the lease without this node's promise. Applying it starts the wait that covers this (LeaseKeeper.membersChanged).
     const knowsMembers = this.isSelf || (replica?.membership.version ?? -1) <= tracker.current.version;
     lease.act(now, isEligible && knowsMembers, tracker.rank);
   }

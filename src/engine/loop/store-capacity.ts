@@ -177,8 +177,8 @@ export class StoreCapacity {
    * their sizes. They first give up the parts without kept values, and kept values only count once no group has such a part left.
    *
    * All logs together can keep as much as the reserve, because the store would reuse the files of so little data, so deleting it
-   * would free nothing. The exception is a small store that is full: after restarts, a few entries can keep several files there
-   * that are much larger.
+   * would free nothing. The exception is a small store that is full. Each restart begins a new file, so a few entries can keep
+   * several files from being deleted, and that's a large part of such a store.
    */
   logBytesMax(user: StoreUser): number {
     const missing = this.#shortfall;
@@ -279,9 +279,10 @@ export class StoreCapacity {
     if (isMove && this.canLend(0)) return;
     const portion = this.#portionBytes;
     const spent = this.#spentBytes;
-    // A large value must not use up the portions of the levels below. The first one under the low-water mark was admitted while
-    // there was space, so only its overhead counts. Later ones can be in flight before their proposer learns this node's level,
-    // so each uses up at most the present level. In the last level, only the overhead counts again.
+    // A large value can still arrive here, because its proposer learns this node's level with a delay. It must not use up the
+    // portions of lower levels, so one entry raises the count at most to `end`, where the present level ends. In two cases, only
+    // ENTRY_BYTES are counted: for the first entry below the low-water mark, which was admitted while there was space, and in the
+    // last portion, which must stay available for a change of the retention.
     const end = portion * (LEVEL_ENDS.find((each) => spent < each * portion) ?? 0);
     const next = spent === 0 || end === this.lastReserveBytes ? spent : spent + valueBytes;
     this.#spentBytes = Math.max(spent, Math.min(next + ENTRY_BYTES, end));

@@ -40,7 +40,8 @@ const IDLE_ENTRIES = 3;
 /** The log gets a renewal after this many leases, because a restart of all nodes loses the group's time since the last entry. */
 const LEASES_MAX = 30;
 /**
- * `main` writes a renewal this often, so that a broken disk shows within a minute. More would fill a log that is never trimmed.
+ * An idle `main` writes a renewal this often, so that a broken disk shows within a minute. More frequent ones would add up if its
+ * log can't be trimmed, for example because a machine has no snapshots.
  */
 const MAIN_RENEWAL_MS = 59_000;
 /**

@@ -94,7 +94,7 @@ export class RoundLog {
     const round = this.#open;
     const entry = round === null ? undefined : entries.find(({ instance }) => instance === round.instanceId);
     if (round === null || entry === undefined) return;
-    // Another node's value was chosen, so this one will be proposed again for the next instance.
+    // Another value was chosen. The commands of this one go into a new value, whose times still count from their arrival.
     if (entry.value.id !== round.valueId) {
       this.#arrivedAt = round.arrivedAt;
       this.#open = null;

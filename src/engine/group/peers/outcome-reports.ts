@@ -1,5 +1,6 @@
-// A node usually learns the outcomes of its forwarded commands by applying the log. It can't do that while its store is away, so
-// it sets `wantsOutcomes` in its forwards, and this class sends it the outcomes from the receiver's log.
+// A node usually learns the outcomes of its forwarded commands by applying the log. It can't do that while its store has failed,
+// hangs or is full, so it sets `wantsOutcomes` in its forwards. This class runs on the node that gets such a forward, and reports
+// the outcomes from its own log to the forwarding node.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import type { Command, ProposalId } from '../../../state/format/command.js';
 import type { CommandPosition } from '../../../state/outbox.js';
@@ -9,10 +10,10 @@ import { type Outcomes, readJson } from '../../messages.js';
 /** Limit for the results in one report, in characters. Those that don't fit are reported as not kept. */
 const RESULTS_MAX = 1024 * 1024;
 const NOT_KEPT: CommandOutcome = { applied: true, result: null, isResultKept: false };
-/** Placeholder for a command that the receiver has not sent. */
+/** Placeholder for a command that isn't reported, so that the others keep their indexes. */
 const OTHER = 'null';
 
-/** The receiver can't see when the events of its commands are appended, so a report waits this long for that. */
+/** The forwarding node can't see when the events of its commands are appended, so a report waits up to this long for that. */
 const EVENTS_MS_MAX = 500;
 
 type Results = readonly (CommandPosition & { readonly outcome: CommandOutcome })[];

@@ -13,7 +13,7 @@
 //
 //   capabilities.ts         the limits that each member reports when it connects
 //   machine-reports.ts      which versions of the users' machines and of the protocol each member has
-//   outcome-reports.ts      tells a peer whose store is away what became of its commands
+//   outcome-reports.ts      tells a peer whose store is unusable what became of its commands
 //   announced-recovery.ts   a recovery that this node has heard of, but whose instance it hasn't reached
 //
 // The invariants, and what goes wrong without them:

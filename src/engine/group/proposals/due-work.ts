@@ -67,7 +67,7 @@ const BURST_MS = 1000;
 
 export class DueWork {
   readonly #group: Uses;
-  /** The machines that can have timers or due commands. The tables of the features are one of them. */
+  /** The machines that can have timers or due commands. All built-in features, such as keys and locks, count as one machine. */
   readonly #machines: readonly MachineState[];
   /** When this node proposes timers, and when it proposes events even without other commands. */
   #timersAt = NEVER;

@@ -72,8 +72,8 @@ const BACKOFF_MAX = 64;
 /**
  * Hands the lease to the preferred master. Without a preference, hands it to a node with more space if this one's
  * disk is full, or if this one is master of two more groups than the other. The successor must
- * have been a connected voter with the whole log for the length of a lease. During a hand-over there is briefly no
- * master, so the delay after each failed attempt grows.
+ * have been a connected voter, at most LAG_MAX instances behind, for the length of a lease. During a hand-over there is briefly
+ * no master, so the delay after each failed attempt grows.
  */
 export function placeMaster(
   {
@@ -174,8 +174,8 @@ export function reconcileMembers(
       isStopping: tracker.isStopping(id),
       isDrained: tracker.isDrained(id),
       isGone: awayMs >= goneMs,
-      // `main` must keep a server that votes in a group whose majority may be running out of reach, because the answer to the
-      // removal of that group has to name it.
+      // A server stays in `main` while it votes in a group that could still be running on the other side of a partition. If that
+      // group is removed, the operator must be told that this server doesn't know yet, and only members are listed there.
       isForgotten:
         awayMs >= FORGOTTEN_AFTER * goneMs && !group.replicated.groups.mayRunApart(id, (each) => tracker.isLive(each)),
     };
@@ -215,7 +215,8 @@ export function reconcileMembers(
    */
   const isPossible = (change: MembershipChange): boolean => {
     if (change.op !== 'remove' || hasLeftCluster(change.id)) return true;
-    // The member itself may have asked for its removal, and still wait for the voters to learn that.
+    // A leaving member may be serving the request for its own removal, which waits until the voters know the last change. Once
+    // it's removed, it gets no more entries, so it stays until then.
     return copyTracker.mayRemove(change.id) && (isKnown() || !memberOf(tracker.current, change.id)?.isLeaving);
   };
   const next = (): MembershipChange | null => {
@@ -305,7 +306,7 @@ function changesTowards(main: Membership, current: Membership): readonly Members
     const role = requestedRole(member);
     if (own === undefined) {
       if (role !== 'voter' && isLeaving(main, id)) return [];
-      // A voter stays until its replacement votes, which only another voter ever does.
+      // A replaced voter stays until its replacement votes, so a new member only replaces one if it's going to vote.
       const old = [...members.filter((other) => other.id === member.replaces), ...leaving];
       const replaced = role === 'voter' ? votersOf({ members: old })[0] : null;
       return [{ op: 'add', ...basis, id, url, role, replaces: replaced?.id ?? null }];
