@@ -17,8 +17,8 @@
 // and the HTTP server disconnects a stalled download after about three minutes.
 //
 // The hold has two limits. A node that's short of space trims anyway, because a slow download must not make the cluster refuse
-// writes. And the other members hold nothing for a node that reads from them, because it's still copying the log or has a damaged
-// record. In both cases, the backup fails if one of its values has expired and can no longer be read.
+// writes. And the hold only binds this node: if it's still copying the log or has a damaged record, it reads from other members,
+// which keep trimming. In both cases, the backup fails if one of its values has expired and can no longer be read.
 //
 // The invariants, and what goes wrong without them:
 //

@@ -331,8 +331,9 @@ export class Placements {
   }
 
   /**
-   * Makes a new server a standby of the groups that older servers would leave behind if they stopped now, and resolves when it
-   * has the copies. Called once, when the list of groups is current. `isNew` says whether the store was empty at startup.
+   * Makes a new server a standby of existing placed groups, in case it's about to replace their servers (Planner.copiesFor), and
+   * resolves when it has the copies. Called once, when the list of groups is current. `isNew` says whether the store was empty at
+   * startup.
    */
   async copyAsStandby(isNew: boolean): Promise<void> {
     const { self, clock, groups, memory } = this.#node;

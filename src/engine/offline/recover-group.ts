@@ -82,7 +82,8 @@ export interface GroupRecovery {
   /** The ballot of that vote. */
   readonly closedBallot: Ballot;
   /**
-   * The log below this instance has expired. It's 0 if the store's record of that depends on an instance that the recovery loses.
+   * The log below this instance has expired. It's 0 if the node last recorded that after an instance that isn't in the recovered
+   * log, because that instance might be the reason for the expiry.
    */
   readonly forgottenBefore: InstanceId;
   /** Reasons why acknowledged values may be missing in this store, or the state may be wrong. */

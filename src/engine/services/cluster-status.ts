@@ -27,7 +27,8 @@ const REPORT_MICROS = 50;
 type Address = Pick<MemberView, 'id' | 'url'>;
 
 /**
- * With a null `roundsAfter`, asks for a NodeReport on the group. Otherwise asks for the recorded Paxos rounds after that number.
+ * With a null `roundsAfter`, asks for a NodeReport on the group. Otherwise asks for the records of group/log/round-log.ts after
+ * that number.
  */
 type ReportRequest = readonly [group: GroupId, roundsAfter: number | null];
 type Report = NodeReport | readonly RoundView[] | null;

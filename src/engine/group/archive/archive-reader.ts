@@ -100,8 +100,8 @@ export class ArchiveReader {
 
   /**
    * Returns the first moved instance with this time (in milliseconds since 1970) or a later one, or else the end of the archive.
-   * Like LogQueries.firstAt, it returns 0 if that instance might have been dropped, and the beginning of a hole if it might be in
-   * the hole.
+   * If that's the archive's oldest instance, an earlier match might be gone, so this returns 0. If a hole comes right before it,
+   * this returns the beginning of the hole. As with LogQueries.firstAt, a reader that begins there is told about the gap.
    */
   async firstAt(wallMs: Millis): Promise<InstanceId> {
     let from: InstanceId | null = null;

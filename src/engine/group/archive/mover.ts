@@ -1,8 +1,9 @@
 // Moves the old values of streams to the end of the log, so that the log can be trimmed past them.
 //
-// A stream keeps its values beyond the retention's limits, but they exist only in the log, which is trimmed at its beginning. So
-// a node copies the live values from there into a page, and commits the page with a command called a move. A round is a series of
-// moves that releases all of the log beyond the limits. state/stream-archive.ts explains the resulting archive, and
+// The retention's limits (`keepInstances`, `keepDays` and `keepBytes`) keep the newest part of the log, and the older part is
+// "beyond the limits". A stream keeps its values even there, but they exist only in the log, which is trimmed at its beginning.
+// So a node copies the live values from there into a page, and commits the page with a command called a move. A round is a series
+// of moves after which streams need nothing beyond the limits. state/stream-archive.ts explains the resulting archive, and
 // docs/internals/log.md has the overview. This folder does the reading and writing:
 //
 //     round-planner.ts --> mover.ts --> move-builder.ts --> mover.ts --> the group's log --> kept-log/trimmer.ts
@@ -17,7 +18,8 @@
 //   erasure.ts          gets deleted values out of the log for `paxmesh compact`
 //
 // An instance has an id, which readers see, and a number, under which the log stores it. They only differ after a restore
-// (state/metadata/skipped-ids.ts). Pages and their rows use ids, while the log, its marks and its bounds use numbers.
+// (state/metadata/skipped-ids.ts). Pages and their rows use ids. The log uses numbers, and so do its bounds and its marks, which
+// are a sparse index of its sizes and times (state/metadata/log-marks.ts).
 //
 // Rounds are the master's job. But only each node knows how full its own store is, and a group on full stores can't renew its
 // lease, so it might have no master. A node that's short of space therefore starts a round itself if it sees no other node's
@@ -227,8 +229,8 @@ export class Mover {
    *
    * On a full store, the oldest part of the log can be all live values, which must be moved before any garbage behind them can
    * go. Such a move frees nothing yet, so it borrows from the store's reserve, and the next move waits for the trim that pays it
-   * back. A move that frees more than twice its size can also use the rest of the reserve, as far as the deletion of a stream
-   * can.
+   * back. A move that frees more than twice its size doesn't have to borrow: it's allowed as long as the store still accepts
+   * deletions from streams (SPACE_LEVEL.removals in loop/store-capacity.ts).
    */
   async #awaitSpace({ page, freedBytes }: BuiltMove): Promise<void> {
     const { capacity, clock, planner, trimmer } = this.#group;

@@ -15,7 +15,7 @@
 //
 // Keeping the records is only half of it. If the other members are lost now, the state points to pages that no longer exist, and
 // no longer to the originals. But those are easy to find: an original is under its own id, and each old page names its range. So
-// when the copy has passed a hole that had pages, or a page records a hole, this node looks for the missing values in its own
+// when the backfill has passed a hole that had pages, or a page records a hole, this node looks for the missing values in its own
 // store, and moves them again (mover.ts). It does that once after each start and installation, and only trims afterwards. It
 // doesn't matter if another node has recorded the hole first, because any page can be replaced with a better one.
 import type { InstanceId } from '../../../core/ids.js';

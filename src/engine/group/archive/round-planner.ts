@@ -46,6 +46,7 @@ const COOLDOWN_FACTOR = 9;
 interface Estimate {
   readonly garbageBytes: number;
   readonly liveBytes: number;
+  /** The last cut: an instance in which a stream was deleted or truncated. */
   readonly cutAt: InstanceId;
   readonly isUrgent: boolean;
 }

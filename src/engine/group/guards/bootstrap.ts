@@ -1,9 +1,9 @@
 // Creates group `main`: instance 0 gives it its id (`gid`) and lists its members with the identities of their stores.
 //
 // The amnesia guard: an empty store may be a new one, or the wiped store of a member of an existing cluster. If it
-// voted in the second case, two values could be chosen at one instance. So it votes only after enough other founders
-// have reported an empty store too that the rest is no quorum: N - Q + 1 of N founders with quorum Q. In a cluster of
-// three that is both others.
+// voted in the second case, two values could be chosen at one instance. So with N founders and a quorum of Q, it only votes
+// after N - Q + 1 other founders have reported an empty store, too. The remaining Q - 1, which include this node, are too few to
+// have chosen anything. In a cluster of three, it needs reports from both others.
 import type { Millis, NodeId } from '../../../core/ids.js';
 import { type Membership, memberOf, quorumOf, votersOf } from '../../../core/membership.js';
 import type { MembershipChange } from '../../../core/membership-change.js';
@@ -59,7 +59,7 @@ export class Bootstrap {
     this.#tryToPassGuard();
   }
 
-  /** Called at intervals until the group is created. After each call, the event loop asks for instance 0. */
+  /** Asks the other founders whether their stores are empty. Called at intervals until the group is created. */
   ask(now: Millis): void {
     if (!this.#isFounding) return;
     this.#group.loop.deadlines.set('founding', now + ASK_MS);

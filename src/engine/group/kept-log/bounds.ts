@@ -31,12 +31,12 @@
 //    have deleted it, and the others would wait forever to copy it.
 // 3. trimBefore <= firstValue. A node never deletes a kept value on its own authority, however full its disk is.
 // 4. trimBefore <= evictBefore <= firstNeeded. Even a full node keeps the log after the checkpoint that it would restart from.
-// 5. trimBefore <= firstOriginal. Records whose values of streams were moved have expired, but until the node has the pages, they
-//    may be the last copy (archive/originals.ts). So they can only be evicted, like kept values, and only if they leave no space
-//    for the pages.
+// 5. trimBefore <= firstOriginal. Old values of streams are copied into pages at the end of the log, and the records that had
+//    them, the originals, then expire. But until this node has stored the pages, its originals might be the last copy
+//    (archive/originals.ts). So they can only be evicted, like kept values, and only if the pages don't fit otherwise.
 //
-// `forgottenBefore` is a part of the state and of its checkpoints, so it must never pass values that the same state expects in
-// the log, unless they have expired. KeptLog.loaded explains how a restart could break that.
+// `forgottenBefore` is saved in checkpoints, and so reaches other nodes. It must therefore never pass a live value of a stream
+// unless the same state has the move of that value. KeptLog.loaded explains how a restart could break that.
 import type { InstanceId } from '../../../core/ids.js';
 import { invariant } from '../../../core/invariant.js';
 import type { Retention } from '../../../state/system/settings.js';
@@ -112,8 +112,9 @@ export function logBounds(index: LogIndex, logStart: InstanceId, demands: LogDem
   const firstRetained = isPaused ? forgottenBefore : index.expiredBefore(retention);
   const firstValue = index.nextValue(firstRetained);
 
-  // A group without values doesn't copy its older log, so readers only get what this node has. The exception is the first
-  // instance after a restore, at which readers continue, and which only the restored node has at first.
+  // If the retained log has no values, the part before `logStart` isn't worth copying, so readers only get what this node has.
+  // The exception is a log that still retains the first instance after a restore. Readers of the old cluster continue there, so
+  // it must be readable through every member, although only the restored node has it at first.
   const readsElsewhere = firstValue !== Number.POSITIVE_INFINITY || firstAfterRestore >= firstRetained;
   const firstKept = Math.max(forgottenBefore, readsElsewhere ? Math.min(logStart, firstRetained) : logStart);
 

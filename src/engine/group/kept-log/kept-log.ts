@@ -118,8 +118,8 @@ export class KeptLog {
   }
 
   /**
-   * The bounds that don't depend on checkpoints, holds or space. They're cached, because each follower needs them for each
-   * commit.
+   * The bounds that don't depend on checkpoints, holds or space. They're cached, because every reader that follows the log
+   * needs them after every commit.
    */
   get bounds(): ReadBounds {
     const { logCache, replicated } = this.#group;
@@ -267,9 +267,9 @@ export class KeptLog {
    * Resolves when this node's disk says that the log before `firstKept` has expired. Otherwise, after a crash, the node might
    * copy those entries back from a member that still has them.
    *
-   * This also proves that the trims so far are on disk, which the ranges in memory don't, because they change before the store
-   * does. After a failed trim, the store refuses writes until it is reopened. A write that was queued during that time would
-   * succeed on the reopened store, which still has the entries, so a suspended group is refused here.
+   * Success also proves that no earlier trim has failed, because the store would then refuse all writes until it's reopened.
+   * StoredLog's ranges can't prove that, since they change before the store does. This throws while the group is suspended,
+   * because the write would wait for the reopened store and succeed there, although that store still has the entries.
    */
   async forgetDurably(): Promise<void> {
     const { loop } = this.#group;

@@ -22,7 +22,8 @@
 //    again.
 // 2. Nothing is written in place of a damaged record but its own value, and each read tries it again, so it's back as soon as the
 //    disk returns it.
-// 3. An instance that's being written is neither read nor reported as lacking, because a reader would take that for its loss.
+// 3. An instance that's being written into a hole or before the log is neither read nor reported as lacking, because a reader
+//    would take that for its loss. A damaged record does count as lacking until its replacement can be read.
 // 4. A trim and an extension never overlap in the store, which doesn't order them. A trim waits for a running extension, and no
 //    extension starts during a trim. Otherwise one could undo the other, and the log in memory wouldn't begin where the stored
 //    one does.
@@ -101,9 +102,9 @@ export class StoredLog {
     this.#undecided = undecidedIn(variables);
     this.#filling = [];
     this.#arriving = [];
-    // Damage that can hide a vote can also have hit one of the two variables, so assume the worst. The newest record of each
-    // detached range might be an undecided vote, and must be proved before it's read. And an undecided vote within the log must
-    // be in a hole, because storing the chosen entry would have removed its mark.
+    // If the store might have lost a vote (`hidesVote`), it might also have lost a write of the holes or the undecided votes, so
+    // assume the worst. The newest record of each detached range might be an undecided vote, and must be proved before it's read.
+    // And an undecided vote within the log must be in a hole, because storing the chosen entry would have removed its mark.
     if (damage.some(({ hidesVote }) => hidesVote)) {
       const newest = detached.map(({ end }) => ({ first: end - 1, end }));
       const passed = clipRanges(this.#undecided, { first: firstKept, end: END_OF_LOG });

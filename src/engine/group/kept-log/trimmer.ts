@@ -1,6 +1,6 @@
-// Deletes the oldest records of a group's log. This is the only place that does, whether they have expired, were left behind by
-// an installed checkpoint, or must make way on a full disk. bounds.ts says how far it may go. This class decides when, and asks
-// the other members before it evicts values.
+// Deletes the oldest records of a running group's log. This is the only place that does, whether they have expired, were left
+// behind by an installed checkpoint, or must make way on a full disk. bounds.ts says how far it may go. This class decides when,
+// and asks the other members before it evicts values.
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import { retentionAdvice } from '../../../state/retention-advice.js';
 import type { InstanceRange } from '../../log-store.js';
@@ -74,10 +74,12 @@ export class Trimmer implements StoreUser {
   }
 
   /**
-   * See StoreUser. On a full store, the group with the oldest such record moves first, and the others wait for it.
+   * The wall-clock time of the oldest record that only streams still keep, so that only a move can free it, or Infinity. On a
+   * full store, the group with the earliest time moves its values first, and the others wait (StoreCapacity.isNextToMove).
    *
-   * A group with little garbage returns Infinity, because it might never be moved, and the others would wait forever. A group
-   * whose trimming is paused does count, because an operator resumes the groups one at a time, and the first must not run ahead.
+   * If that part of the log is mostly values of streams, this is Infinity, too, because a round might never be worthwhile, and
+   * the others would wait forever. A group whose trimming is paused does count, because an operator resumes the groups one at a
+   * time, and the first must not run ahead.
    */
   get heldSinceMs(): Millis {
     const { metadata, settings } = this.#group.replicated;
