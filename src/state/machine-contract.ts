@@ -17,7 +17,7 @@ export interface Command extends Draft {
   readonly key: string | null;
   /** The master's version that the caller required, or null. */
   readonly ifMaster: InstanceId | null;
-  /** The name of the token that sent it. */
+  /** The name of the token that sent it. Only commands with an idempotency key are sure to have it. */
   readonly client?: string | undefined;
 }
 
@@ -122,8 +122,9 @@ export interface OwnDatabase {
 
   /**
    * Called after the last command of each instance that had any for this machine. Must store everything that they changed,
-   * together with `instance`, in one write. It can finish later, if the machine's answers include it from now on. Without
-   * this method, an instance has only one command for this machine, which `apply` can store together with the instance.
+   * together with `instance`, in one write. That write can finish after this call has returned, as long as `apply`, `query` and
+   * `snapshot` already see its changes. Without this method, an instance has only one command for this machine, which `apply`
+   * can store together with the instance.
    */
   commit?(instance: InstanceId): void;
 }

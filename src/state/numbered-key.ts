@@ -8,9 +8,9 @@ export interface NumberedKey {
 let lastClient = '';
 
 /**
- * Parses a key, or returns null if it has another form, such as `order/007`. The lines of a request get the request's key
- * followed by a space and a suffix, which clients can't send. The suffix is ignored here, so that they are released together with
- * the request.
+ * Parses a key, or returns null if it has another form, such as `order/007`. If a request has one command per line, their keys
+ * are derived from the request's, as in `shop/7 line 3`. Clients can't send a key with a space. Everything from the space on is
+ * ignored here, so that these keys are released together with the request's.
  */
 export function numberedKey(key: string): NumberedKey | null {
   const slash = key.lastIndexOf('/');

@@ -109,9 +109,9 @@ export class Outbox {
   });
   readonly #backlogs = new Map<string, Backlog>();
   /**
-   * The instances that have appended events, oldest first, each with the instance of its first command. Old neighbors are merged,
-   * so an entry can cover several instances. This isn't replicated: a node that restores a checkpoint begins with one entry for
-   * its past.
+   * When past events were appended, oldest first, for `completedAt`. An entry says that the events of the commands from instance
+   * `from` until the next entry were appended no later than instance `at`. This isn't replicated: a node that restores a
+   * checkpoint begins with one entry for its whole past.
    */
   #appends: { readonly from: InstanceId; readonly at: InstanceId }[] = [];
 

@@ -25,7 +25,7 @@ export function retentionAdvice(state: ReplicatedState, group: string, first: In
   if (!isOwn) return `streams hold the log of ${group}, so run paxmesh status --group ${group} for the commands`;
   const remove = `curl -X DELETE "${url}/streams?${new URLSearchParams({ name: stream })}"`;
   const shorten = keepBytes < retention.keepBytes ? ` && ${patch({ keepBytes })}` : '';
-  // The other limits could end much more than the operator expects, once streams no longer hold the log.
+  // Lift `keepInstances`, too. Once streams no longer hold the log, it could delete much more than the operator expects.
   const onlyBySize = { keepStreams: false, keepBytes, keepInstances: Number.MAX_SAFE_INTEGER };
   const cause =
     filling === null

@@ -16,8 +16,9 @@
 //                                                                         v   v
 //     after:                                         |....v.....v...v....[P] [P]|
 //
-// Each page has a row in the state, which maps a range of ids to the instance that has the page. Values keep their ids, so the
-// positions in the rows of streams and consumers, and those that followers have saved, stay valid. In time a page becomes the
+// A value's "id" is the instance that first had it, as readers know that instance (metadata/skipped-ids.ts). Each page has a row
+// in the state, which maps a range of ids to the instance that has the page. Values keep their ids when they move, so the
+// positions in the rows of streams and consumers, and those that clients have saved, stay valid. In time a page becomes the
 // oldest thing in the log. It's then moved again, without the values that have died since.
 //
 // The invariants:
@@ -29,9 +30,9 @@
 //    a move that was prepared on an older state is still right. It's only refused if another move came first.
 // 4. A page only has values that were live in the instance that has it. So once the log is trimmed past a deletion, no copy of
 //    the deleted values is left.
-// 5. The last deletion mark of a stream counts as live for as long as the group remembers the stream. Otherwise a follower that
-//    lags would keep a deleted entity. Marks don't hold the log, though: those before the oldest value are trimmed, and their
-//    reader gets a gap.
+// 5. Deleting a stream appends a tombstone to it, the "deletion mark". The last one counts as live for as long as the group
+//    remembers the stream. Otherwise a client that lags would never learn of the deletion, and keep what it built from the
+//    stream. Marks don't hold the log, though: those before the oldest value are trimmed, and their reader gets a gap.
 // 6. A move that drops values tells the consumers that haven't handled them, in the same command
 //    (features/consumers/consumers.ts).
 //
@@ -44,7 +45,7 @@ import type { StreamValue } from './format/stream-values.js';
 /** Reserved: the commands of `$archive` are moves. */
 export const ARCHIVE = '$archive';
 
-/** `first` and `end` enclose the pieces that are read from this page. */
+/** `first` and `end` are the ids that are read from this page. It can have earlier ones, which a later move has taken over. */
 export interface PageRow extends IdRange {
   /** The id of the instance that has the page. */
   readonly instance: InstanceId;
@@ -59,14 +60,14 @@ export type DroppedValue = readonly [stream: string, instance: InstanceId, place
 
 /** The command that replaces a range of instances, or their pages, with one new page. */
 export interface Move {
-  /** `changedAt` of the archive that it was prepared from. */
+  /** The archive's `changedAt` when the move was prepared. The move is refused if that has changed since. */
   readonly basis: InstanceId;
   readonly dropped: readonly DroppedValue[];
   /** See format/stream-page.ts. It names the range, and can be empty. */
   readonly page: Uint8Array;
 }
 
-/** All positions are ids. */
+/** All instances here are ids, so convert them with SkippedIds.numberOf before reading the log. */
 export interface StreamArchive {
   /** The instances whose live values were moved, or null. */
   readonly range: IdRange | null;
@@ -79,6 +80,7 @@ export interface StreamArchive {
   readonly pagesInLog: IdRange | null;
   /** The page that comes first in the log. */
   readonly oldestPage: PageRow | undefined;
+  /** The last instance that moved values or dropped pages. */
   readonly changedAt: InstanceId;
   /** Total size of the pages. */
   readonly bytes: number;

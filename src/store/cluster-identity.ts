@@ -32,8 +32,8 @@ export async function storedIdentity({ secrets, addresses }: ClusterIdentity): P
 }
 
 /**
- * Returns the field in which the store differs, and how, or null when it belongs to this cluster. One common address and one common secret
- * are enough, because nodes move and secrets are replaced.
+ * Returns the field in which the store differs, and how, or null when it belongs to this cluster. One common address and one
+ * common secret are enough, because nodes move and secrets are replaced.
  */
 export function differenceFrom(stored: StoredIdentity, own: StoredIdentity): [keyof StoredIdentity, string] | null {
   if (own.secret && isOther(stored.secret, own.secret)) return ['secret', 'it has a different cluster secret'];

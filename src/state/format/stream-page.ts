@@ -4,7 +4,8 @@
 //   piece     instance, length, time, checksum, (place, value)…     the values of one instance
 //             first, 0, end                                         a hole
 //
-// All positions are ids, as readers know them, so a restore doesn't change a page. The pieces are in the order of their ids.
+// Instances are stored as the ids that readers know, which stay the same when a restore renumbers the log
+// (metadata/skipped-ids.ts). The pieces are in the order of their ids.
 import { asBuffer, ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import { readStreamValues, type StreamValue, writeStreamValue } from './stream-values.js';
@@ -76,8 +77,8 @@ export function rangeOfPage(page: Uint8Array): IdRange {
 }
 
 /**
- * Yields the pieces within a range, by default all. With `only`, leaves out the values of other streams, and the instances that
- * have no others. The values are views of the page. Throws MalformedBytes.
+ * Yields the pieces within a range, by default all. With `only`, yields just the holes and the values of that stream. The values
+ * are views of the page. Throws MalformedBytes.
  */
 export function* readPage(page: Uint8Array, within?: IdRange, only?: string): Generator<Piece, void> {
   const reader = new ByteReader(asBuffer(page));

@@ -1,5 +1,5 @@
 // Counts the commands on which users' machines have thrown. The counts follow from the log, so a restart neither forgets a
-// failure nor reports an old one as new. Errors can contain users' data, so only the log line has their text.
+// failure nor reports an old one as new. Errors can contain users' data, so their text only goes to the logger.
 import { asBuffer } from '../../base/bytes.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import type { Command } from '../format/command.js';

@@ -38,9 +38,9 @@ export class NameMap<Value> {
   }
 
   /**
-   * Yields every name that is in the map whenever the iteration continues. Names that are added or deleted in between may or may not
-   * appear. Each shard's names are copied first, because a proposer can delete a name and undo that between two steps, which moves
-   * it to a buffer or a new shard that a live iterator would never visit.
+   * Yields the names, while the map can change between two steps. A name is sure to appear if it's in the map at every step, and
+   * others may or may not. Each shard's names are copied first, because a proposer can delete a name and undo that between two
+   * steps, which moves it to a buffer or a new shard that a live iterator would never visit.
    */
   *names(): Generator<string, void> {
     for (const index of this.#shards.keys()) yield* [...this.#shard(index).keys()];

@@ -6,7 +6,10 @@ import { bytesOfText, sumOfText } from './text-bytes.js';
 /** A custom encoding for a member that isn't plain JSON, or that is large and usually changes only in part. */
 export interface MemberFormat<Value> {
   write(former: Value, next: Value): unknown;
-  /** Must accept anything that `write` returns, with the same `former`. */
+  /**
+   * Must accept anything that `write` returns, with the same `former`. A snapshot can list a row twice (Table.captured), so
+   * reading its differences from the blank row a second time must change nothing.
+   */
   read(former: Value, written: unknown): Value;
   measure(value: Value, size: Size): void;
   /** Returns what readers of the log see in place of what `write` has returned. */

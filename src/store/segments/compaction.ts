@@ -29,7 +29,8 @@
 //    read, and a copy of the old vote would then become the newest record of that instance.
 // 3. The newest SEGMENTS_KEPT segments stay, because recovery reads the small state from them.
 // 4. While a segment has no index, no later segment is removed. Recovery checks the end of such a segment against the first frame
-//    of the next one, and would mark records as lost if that were gone.
+//    of the next one, and would mark records as lost if that were gone. There's one exception: a pass that finds an unreadable
+//    record in such a segment copies the others, and then moves on to later segments.
 // 5. A segment's file is removed before its index, because a crash between the two must not leave a segment without an index.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, InstanceId } from '../../core/ids.js';

@@ -1,5 +1,5 @@
-// Compresses the positions of consecutive records with delta and run-length encoding. Frames of equal size take almost no memory, and
-// others about a byte each. The bytes begin with the offsets of the pages, so a lookup only decodes one page.
+// Compresses the positions of consecutive records with delta and run-length encoding. Frames of equal size take almost no memory,
+// and others about a byte each. The bytes begin with the offsets of the pages, so a lookup only decodes one page.
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 
 const PAGE_LENGTH = 256;

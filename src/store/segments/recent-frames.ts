@@ -1,5 +1,5 @@
-// Keeps the frames that were read a moment ago. After a start, each group reads its own records, which are in the same frames as those
-// of all other groups.
+// Keeps the frames that were read a moment ago. After a start, each group reads its own records, which are in the same frames as
+// those of all other groups.
 import type { RawFrame } from './frame-reader.js';
 import type { Segment } from './segment.js';
 

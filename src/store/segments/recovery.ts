@@ -55,8 +55,8 @@ interface Start {
 }
 
 /**
- * Returns null when the directory holds no store. Throws StoreUnusable when the store is damaged beyond use. `acknowledged`: the last
- * flush that this process knows to have been on the disk.
+ * Returns null when the directory holds no store. Throws StoreUnusable when the store is damaged beyond use. `acknowledged`: the
+ * last flush that this process knows to have been on the disk.
  */
 export async function recover(disk: Disk, acknowledged = 0): Promise<Recovered | null> {
   // Read the watermark first. If a node is writing, a later value could be ahead of the log that was read.
@@ -108,8 +108,8 @@ class Recovery {
   }
 
   /**
-   * `newer`: segments with a damaged beginning. They contained frames, but the state before those is lost. `indexed`: segments
-   * with an index, even if their own file is missing.
+   * `newest` is the last segment with a usable state frame. The `newer` ones have a torn or damaged beginning, but any frames in
+   * them are still replayed. `indexed` lists the segments that have an index, even if their own file is missing.
    */
   async recover(
     older: readonly number[],
