@@ -152,7 +152,7 @@ class Life {
     this.#run.note('clients', this.#clients.summary);
     const movedBytes = await this.#clients.movedBytes();
     assert.ok(movedBytes > 0, 'old values of streams were moved into pages');
-    this.#run.note('moved into pages', `${(movedBytes / 1e6).toFixed(1)} MB`);
+    this.#run.note('moved into pages', `${Math.round(movedBytes / 1000)} KB`);
     this.#run.note('veteran', checkGrowth(this.#samples.all));
   }
 
