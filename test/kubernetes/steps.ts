@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { MasterView, MembersView } from '../../src/engine/views.js';
 import type { Installation, Plan, Step } from './installation.js';
-import { isReady, restartsOf, secondsToReady, WAIT_SECONDS } from './namespace.js';
+import { isReady, type Namespace, restartsOf, secondsToReady, WAIT_SECONDS } from './namespace.js';
 
 /**
  * Turns the image into a bad version, which starts normally and crashes as soon as its node connects to a peer. That's worse for a pool
@@ -75,12 +75,12 @@ async function backUpAndStop(installation: Installation): Promise<Buffer> {
   return backup;
 }
 
-/** Runs commands on the volume of paxmesh-0, and rebuilds the cluster from it. All pods must be stopped. */
-async function rebuild(installation: Installation, commands: readonly string[], input?: Buffer): Promise<void> {
+/** Lets `repair` work on the volume of paxmesh-0 in the pod `offline`, and rebuilds the cluster from it. All nodes must be stopped. */
+async function rebuild(installation: Installation, repair: (namespace: Namespace) => Promise<unknown>): Promise<void> {
   const { namespace } = installation;
   await installation.apply('kubernetes.offline.yaml');
   await installation.untilPodIsReady('offline');
-  for (const command of commands) await namespace.run(`exec --stdin offline -- ${command}`, input);
+  await repair(namespace);
   await namespace.run('delete pod offline');
   await namespace.run('delete pvc data-paxmesh-1 data-paxmesh-2');
   await installation.scale(3);
@@ -123,7 +123,10 @@ export const STATEFUL_SET: Plan = {
       name: 'a backup and a restore',
       async run(installation) {
         const backup = await backUpAndStop(installation);
-        await rebuild(installation, ['mv store store.old', 'paxmesh restore -'], backup);
+        await rebuild(installation, async (namespace) => {
+          await namespace.run('exec offline -- mv store store.old');
+          await namespace.run('exec --stdin offline -- paxmesh restore -', backup);
+        });
       },
     },
     {
@@ -134,7 +137,7 @@ export const STATEFUL_SET: Plan = {
         await installation.namespace.run('exec paxmesh-0 -- paxmesh streams list');
         await installation.scale(0);
         await installation.call('forgetUnsaved');
-        await rebuild(installation, ['paxmesh recover --yes-lose-data']);
+        await rebuild(installation, (namespace) => namespace.run('exec offline -- paxmesh recover --yes-lose-data'));
       },
     },
   ],
