@@ -105,6 +105,10 @@ export class Installation {
     return this.namespace.run(`exec --stdin load -- paxmesh ${commandLine}`, input);
   }
 
+  async members(): Promise<MembersView> {
+    return JSON.parse(String(await this.paxmesh('members --json')));
+  }
+
   async scale(replicas: number): Promise<void> {
     await this.namespace.run(`scale ${this.plan.workload} --replicas ${replicas}`);
     const isDone = (pods: readonly Pod[]) => pods.length === replicas && pods.every(isReady);
@@ -118,7 +122,7 @@ export class Installation {
     await this.namespace.untilPods(`exactly ${voters} pods run`, isDone);
     await this.paxmesh(`status --wait ${WAIT_SECONDS}s`);
     await waitUntil(`the cluster has ${voters} voters`, async () => {
-      const { members }: MembersView = JSON.parse(String(await this.paxmesh('members --json')));
+      const { members } = await this.members();
       const healthy = members.filter(
         ({ role, live, needsReadmission }) => role === 'voter' && live && !needsReadmission,
       );

@@ -1,9 +1,9 @@
 // What happens to each manifest. The operator's steps are those of docs/operations/kubernetes.md and without-disks.md.
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { MasterView, MembersView } from '../../src/engine/views.js';
+import type { MasterView } from '../../src/engine/views.js';
 import type { Installation, Plan, Step } from './installation.js';
-import { isReady, type Namespace, restartsOf, secondsToReady, WAIT_SECONDS } from './namespace.js';
+import { isReady, type Namespace, restartsOf, secondsToReady, WAIT_SECONDS, waitUntil } from './namespace.js';
 
 /**
  * Turns the image into a bad version, which starts normally and crashes as soon as its node connects to a peer. That's worse for a pool
@@ -31,7 +31,7 @@ const killedPod: Step = {
   name: "the master's pod is killed",
   async run(installation) {
     const { node }: MasterView = JSON.parse(String(await installation.paxmesh('master --json')));
-    const { members }: MembersView = JSON.parse(String(await installation.paxmesh('members --json')));
+    const { members } = await installation.members();
     const url = members.find(({ id }) => id === node)?.url;
     // A StatefulSet's nodes are named after their pods, and a pool's nodes have the addresses of theirs.
     const pod = (await installation.namespace.pods()).find(
@@ -152,8 +152,9 @@ export const POOL: Plan = {
     {
       name: 'an emptied Redis',
       async run(installation) {
+        const { version } = await installation.members();
         await installation.call('deleteKeys', keysOf(installation, 'b'));
-        await installation.namespace.untilPods('a pod has noticed it', (pods) => !pods.every(isReady));
+        await waitUntil('the node is readmitted', async () => (await installation.members()).version > version);
       },
     },
     {
