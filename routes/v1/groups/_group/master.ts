@@ -44,7 +44,7 @@ const masterRoutes: FastifyPluginAsync = async (app) => {
     summary: 'Set the preferred master',
     description:
       'Any other master transfers the lease once the preferred member has been a connected, caught-up voter for the ' +
-      'length of a lease. This also happens after a `transfer`.',
+      'length of a lease. This also happens after a `transfer`. While its disk is full, a voter with more space is master.',
     body: Preferred,
     answers: { 200: ['Set', 'Preferred'] },
     handler: async ({ group, body: { node }, context }) => {

@@ -3,7 +3,7 @@
 // the replicated state, and a lost proposal is simply computed again.
 //
 //   reconcileMembers   promotes learners, replaces voters that are gone, and makes other groups follow the members of `main`
-//   placeMaster        hands the lease to the preferred node, to one with more disk space, or to one with fewer leases
+//   placeMaster        hands the lease to a node with more disk space, to the preferred one, or to one with fewer leases
 //   reportToMain       tells `main` when a placed group has finished a move or has begun to use a machine
 //
 // `main` has more tasks, such as placing groups on servers (fleet/place-groups.ts). MasterTasks runs a task every `everyMs`, but
@@ -70,10 +70,16 @@ const BACKOFF_MIN = 2;
 const BACKOFF_MAX = 64;
 
 /**
- * Hands the lease to the preferred master. Without a preference, hands it to a node with more space if this one's
- * disk is full, or if this one is master of two more groups than the other. The successor must
- * have been a connected voter, at most LAG_MAX instances behind, for the length of a lease. During a hand-over there is briefly
- * no master, so the delay after each failed attempt grows.
+ * Hands the lease to a better master, by these rules:
+ *
+ * 1. If this node's disk is full, to a voter with more space.
+ * 2. Otherwise to the preferred master, unless that has less space than this node.
+ * 3. Without a preference, and while no disk is full, to a voter that is master of at least two groups fewer.
+ *
+ * A rule must never undo an earlier one, because the successor applies the same rules, and would hand the lease back.
+ *
+ * The successor must have been a connected voter, at most LAG_MAX instances behind, for the length of a lease. During a hand-over
+ * there is briefly no master, so the delay after each failed attempt grows.
  */
 export function placeMaster(
   {
@@ -111,9 +117,12 @@ export function placeMaster(
   };
   /** Returns the node that should replace this one as master, or null. */
   const wanted = (): NodeId | null => {
+    const hasSpace = admission.admitsAll(0);
+    const withMoreSpace = hasSpace ? undefined : admission.betterProposers(0).find(isFit);
+    if (withMoreSpace !== undefined) return withMoreSpace;
     const { preferred } = master;
-    if (preferred !== null && preferred !== self) return preferred;
-    return admission.admitsAll(0) ? lessBusy() : (admission.betterProposers(0).find(isFit) ?? null);
+    if (preferred === null) return hasSpace ? lessBusy() : null;
+    return preferred === self || admission.hasLessSpace(preferred) ? null : preferred;
   };
   const run = (now: Millis, isFirst: boolean) => {
     const successor = wanted();
