@@ -1,7 +1,7 @@
 // Decides whether this node lags and which peer to ask for the missing instances. A peer that claims to be ahead is
 // believed for a limited time. If this node learns nothing in that time, it drops the claim and ignores the peer for a
 // while.
-import type { InstanceId, Millis, NodeId } from './ids.js';
+import { type InstanceId, type Millis, NEVER, type NodeId } from './ids.js';
 import { ASK_MS, LAG_BELIEF_MS } from './limits.js';
 
 /** A peer says that everything below `open` is chosen. */
@@ -73,9 +73,9 @@ export class LagTracker {
 
   /** Returns another peer to ask, because the last one has not answered. `pick` returns a random index below `count`. */
   tick(now: Millis, peers: readonly NodeId[], pick: (count: number) => number): NodeId | null {
+    for (const [peer, { until }] of this.#ignored) if (now >= until) this.#ignored.delete(peer);
     if (this.#claim === null) return null;
     if (now >= this.#believeUntil) {
-      for (const [peer, { until }] of this.#ignored) if (now >= until) this.#ignored.delete(peer);
       this.#ignore(this.#claim.by, false, now);
       return null;
     }
@@ -90,8 +90,9 @@ export class LagTracker {
   }
 
   get wakeAt(): Millis | null {
-    if (this.#claim === null) return null;
-    return this.#askAgainAt === null ? this.#believeUntil : Math.min(this.#believeUntil, this.#askAgainAt);
+    let at = this.#claim === null ? NEVER : Math.min(this.#believeUntil, this.#askAgainAt ?? NEVER);
+    for (const { hasOtherLog, until } of this.#ignored.values()) if (hasOtherLog) at = Math.min(at, until);
+    return at === NEVER ? null : at;
   }
 
   toJSON(): object {
@@ -104,10 +105,9 @@ export class LagTracker {
     this.#ignore(peer, true, now);
   }
 
-  /** Whether the log of this peer has differed a short time ago. */
-  hasOtherLog(peer: NodeId, now: Millis): boolean {
-    const ignored = this.#ignored.get(peer);
-    return ignored !== undefined && ignored.hasOtherLog && now < ignored.until;
+  /** Whether the log of this peer has differed a short time ago. A tick at `wakeAt` ends that. */
+  hasOtherLog(peer: NodeId): boolean {
+    return this.#ignored.get(peer)?.hasOtherLog === true;
   }
 
   #ignore(peer: NodeId, hasOtherLog: boolean, now: Millis): void {

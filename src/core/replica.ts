@@ -1,6 +1,7 @@
 // One group's Paxos on one node: acceptor, proposer and learner of the open instance. `step` is a pure function of the inputs
 // so far and the time it is given; everything it wants done is in `out` (effects.ts).
 // Instances run one after the other: i + 1 opens when i is closed here, with the members that i has left behind.
+// No query takes a time, because the replica's clock isn't the one that the rest of the node uses (EventLoop.peersNow).
 import { Acceptor, type OwnVote } from './acceptor.js';
 import { type Ballot, compareBallots, sameBallot } from './ballot.js';
 import type { ChecksumFunction } from './checksum.js';
@@ -159,8 +160,8 @@ export class Replica implements ProposerContext {
   }
 
   /** Whether the log of this peer has differed a short time ago. Only a majority knows which log is right. */
-  hasOtherLog(peer: NodeId, now: Millis): boolean {
-    return this.#lag.hasOtherLog(peer, now);
+  hasOtherLog(peer: NodeId): boolean {
+    return this.#lag.hasOtherLog(peer);
   }
 
   /** The store has lost closed instances, and not all of them are learned again. */

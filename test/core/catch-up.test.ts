@@ -55,7 +55,9 @@ test('a peer whose log differs is not believed to be ahead, whether it has a vot
     node.deliver(peer, { type: 'ask', open: 9 });
     assert.equal(node.replica.isCaughtUp, false);
     node.deliver(peer, { type: 'teach', open: 9, entries: [other] });
-    assert.deepEqual([node.replica.isCaughtUp, node.replica.hasOtherLog(peer, node.now)], [true, true]);
+    assert.deepEqual([node.replica.isCaughtUp, node.replica.hasOtherLog(peer)], [true, true]);
+    node.tick();
+    assert.deepEqual([node.replica.hasOtherLog(peer), node.replica.wakeAt], [false, null]);
   }
 });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxmeshError } from '../../src/engine/errors.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
-import { votersNamed } from '../core/samples.js';
+import { ballot, value, votersNamed } from '../core/samples.js';
 import { Cluster } from '../sim/cluster.js';
 import { componentsOf } from '../sim/components.js';
 import { count, counter } from '../sim/counter.js';
@@ -70,12 +70,25 @@ test('a voter cannot be removed while the store of another one is down', async (
   await demote();
 });
 
-test('a voter cannot be removed while the log of another one differs', async (context) => {
+test('a voter cannot be removed while the log of another one differs, even on a node that has been busy', async () => {
   const cluster = await Cluster.start();
-  const replica = cluster.node('a').group('main')?.replica;
-  assert.ok(replica);
-  context.mock.method(replica, 'hasOtherLog', (peer: string) => peer === 'c');
-  await assert.rejects(cluster.result(cluster.group('a').members.remove('b')), { code: 'would-lose-quorum' });
+  const { loop, main } = cluster.node('a');
+  for (let turns = 0; turns < 30; turns++) {
+    loop.wake('main');
+    cluster.freeze('a', 1000);
+    await cluster.run(10);
+  }
+  const instance = main.log.lastChosen + 1;
+  const entries = [{ instance, ballot: ballot(1, 'c'), value: value('other'), checksum: 0 }];
+  const store = componentsOf(main).tracker.storeOf('c') ?? assert.fail('c is not connected');
+  loop.received({ id: 'c', store }, 'main', { type: 'teach', open: instance + 1, entries });
+  await cluster.until('a has noticed', () => cluster.events.some(({ name }) => name === 'log-differs'));
+  const remove = () => cluster.result(main.members.remove('b'));
+  await assert.rejects(remove(), { code: 'would-lose-quorum' });
+
+  // The difference isn't seen again, so c counts after a while.
+  await cluster.run(30_000);
+  await remove();
 });
 
 test('a second replacement finishes even if the old member was made an observer after the first one began', async () => {

@@ -127,6 +127,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a proposer whose clock is 5% fast does not expire a key early',
   ),
   scripted(
+    'a voter whose log differs counts for a quorum',
+    { 'other-logs-do-not-answer': never },
+    'test/engine/members.test.ts',
+    'a voter cannot be removed while the log of another one differs, even on a node that has been busy',
+  ),
+  scripted(
     'a read uses the answers of a round that began before it',
     {
       'round-has-its-reads': ['reads: ', 'reads: this.current = '],
