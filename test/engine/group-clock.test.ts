@@ -41,6 +41,12 @@ class Nodes {
     for (const each of [node, ...voters]) this.#catchUp(each);
   }
 
+  /** The node skips the entries that it lacks, as if it had got a checkpoint. */
+  install(node: number): void {
+    this.#of(node).installed(this.log.at(-1)?.timeMs ?? 0);
+    this.#known[node] = this.log.length;
+  }
+
   #of(node: number): GroupClock {
     return this.#clocks[node] ?? assert.fail(`there is no node ${node}`);
   }
@@ -61,27 +67,43 @@ class Nodes {
 
 test('the group’s time never advances more than true time, whichever nodes propose', () => {
   const node = fc.nat({ max: 2 });
-  const step = fc.record({ node, present: fc.uniqueArray(node), waitMs: fc.nat({ max: 9999 }), commitMs: fc.nat(99) });
+  const fraction = fc.nat(20).map((tenths) => tenths / 10);
+  const duration = (max: number) => fc.oneof(fraction, fc.nat(max));
+  const step = fc.record({
+    node,
+    present: fc.uniqueArray(node),
+    waitMs: duration(9999),
+    commitMs: duration(99),
+    installs: fc.boolean(),
+  });
+  const speed = fc.oneof(fc.constant(1.05), fc.double({ min: 0.95, max: 1.05, noNaN: true }));
   fc.assert(
-    fc.property(
-      fc.array(fc.double({ min: 0.95, max: 1.05, noNaN: true }), { minLength: 3, maxLength: 3 }),
-      fc.array(step),
-      (speeds, steps) => {
-        const nodes = new Nodes(speeds);
-        for (const { node: proposer, present, waitMs, commitMs } of steps) {
-          nodes.now += waitMs;
-          nodes.propose(proposer, present, commitMs);
+    fc.property(fc.array(speed, { minLength: 3, maxLength: 3 }), fc.array(step), (speeds, steps) => {
+      const nodes = new Nodes(speeds);
+      for (const { node: proposer, present, waitMs, commitMs, installs } of steps) {
+        if (installs && nodes.log.length > 0) nodes.install(proposer);
+        nodes.now += waitMs;
+        nodes.propose(proposer, present, commitMs);
+      }
+      for (const [index, later] of nodes.log.entries()) {
+        for (const earlier of nodes.log.slice(0, index)) {
+          const passedMs = later.timeMs - earlier.timeMs;
+          // Whole milliseconds, rounded up.
+          assert.ok(passedMs >= 0 && passedMs < later.at - earlier.at + 1 + 1e-6, `${passedMs} ms`);
         }
-        for (const [index, later] of nodes.log.entries()) {
-          for (const earlier of nodes.log.slice(0, index)) {
-            const passedMs = later.timeMs - earlier.timeMs;
-            // Whole milliseconds, rounded up.
-            assert.ok(passedMs >= 0 && passedMs < later.at - earlier.at + 1 + 1e-6, `${passedMs} ms`);
-          }
-        }
-      },
-    ),
+      }
+    }),
+    { numRuns: 1000 },
   );
+});
+
+test('proposers that take turns neither speed the group’s time up nor stop it', () => {
+  for (const commitMs of [0.1, 0.4, 1.1, 2.2]) {
+    const nodes = new Nodes([1, 1]);
+    for (let count = 0; count < 1000; count++) nodes.propose(count % 2, [0, 1], commitMs);
+    const share = nodes.timeAt(0) / nodes.now;
+    assert.ok(share > 0.5 && share <= 1, `${share} of true time, with commits of ${commitMs} ms`);
+  }
 });
 
 test('a proposer whose clock is 5% fast does not expire a key early', () => {
@@ -95,7 +117,8 @@ test('a proposer whose clock is 5% fast does not expire a key early', () => {
   nodes.propose(0, [1, 2]);
   assert.ok(nodes.timeAt(1) < endMs);
 
-  nodes.now += 1000;
+  // Node 0 can't know whether the time of the first entry was rounded up, which costs a millisecond.
+  nodes.now += 1001;
   nodes.propose(0, [1, 2]);
   assert.ok(nodes.timeAt(1) >= endMs);
 });

@@ -121,6 +121,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a command in a snapshot is not executed again when a second copy is chosen after it',
   ),
   scripted(
+    'the group’s time is rounded up again by each proposer',
+    { 'group-time-allows-for-rounding': ['1', '0'] },
+    'test/engine/group-clock.test.ts',
+    'proposers that take turns neither speed the group’s time up nor stop it',
+  ),
+  scripted(
     'the group’s time trusts fast clocks',
     { 'group-time-allows-for-drift': ['1.05', '1'] },
     'test/engine/group-clock.test.ts',

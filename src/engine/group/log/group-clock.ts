@@ -7,23 +7,30 @@
 // - Elapsed time is divided by FASTEST_CLOCK, in case this node's clock is fast.
 // - A node counts from when it first saw the previous value, which can't be before that value got its time. Counting from when
 //   the value was chosen would be safe, too, but a busy group is nearly always choosing one, so its time would hardly advance.
+// - An entry's time is rounded up to whole milliseconds, and only its proposer knows by how much. If the others counted on from
+//   the rounded time, each change of proposer would gain up to a millisecond, which is more than a fast commit takes. If they
+//   always waited for a millisecond, such commits would stop the time. So a node keeps its own count, and an entry only corrects
+//   that into the millisecond from which the entry's time was rounded up. Between any two entries, rounding then adds at most one
+//   millisecond in total.
 //
 // The time also stops while there's no quorum, so that a lock doesn't expire while its holder has no way to renew it.
-import type { Millis } from '../../../core/ids.js';
+import { type Millis, NEVER } from '../../../core/ids.js';
 import type { Value, ValueId } from '../../../core/value.js';
 import { FASTEST_CLOCK } from '../../../state/limits.js';
 import type { Clock } from '../../ports.js';
 
 /** If choosing a value takes longer than this, the group could not write. Only this much of the time counts. */
 const OUTAGE_MS = 5000;
+/** The most by which an entry's time was rounded up. */
+const ROUNDING_MS = 1;
 
 export class GroupClock {
   readonly #clock: Clock;
   /** The time of the last known entry. */
   #lastMs: Millis = 0;
   /**
-   * The reading of `#runMs` from which time is added to `#lastMs`: when that entry was proposed, or later. Null before the first
-   * entry.
+   * The reading of `#runMs` from which time is added to `#lastMs`: when that entry was proposed, or later. It can be up to
+   * ROUNDING_MS in the future. Null before the first entry.
    */
   #lastRunMs: Millis | null = null;
   /** The last value that this node or a peer proposed, and the reading of `#runMs` when this node first saw it. */
@@ -61,7 +68,7 @@ export class GroupClock {
 
   /** Called when this node proposes a value with `timeMs`, which is `this.timeMs`. */
   proposed({ id }: Value, timeMs: Millis): void {
-    if (this.#lastRunMs !== null) this.#seen = { id, at: this.#lastRunMs + timeMs - this.#lastMs };
+    if (this.#lastRunMs !== null) this.#seen = { id, at: this.#runMsAt(timeMs) };
   }
 
   /** Called when a peer proposes the value. */
@@ -71,13 +78,14 @@ export class GroupClock {
 
   /** Called when the value is chosen as the next entry, with `timeMs`. */
   chosen({ id }: Value, timeMs: Millis): void {
-    const since = this.#seen?.id === id ? Math.max(this.#seen.at, this.#runMs - OUTAGE_MS) : this.#runMs;
+    const seenAt = this.#seen?.id === id ? Math.max(this.#seen.at, this.#runMs - OUTAGE_MS) : this.#runMs;
+    const since = Math.min(Math.max(seenAt, this.#runMsAt(timeMs)), seenAt + ROUNDING_MS);
     this.#continue(timeMs, since);
   }
 
   /** Called when this node's state comes from a checkpoint with this time. */
   installed(timeMs: Millis): void {
-    if (timeMs >= this.#lastMs) this.#continue(timeMs, this.#runMs);
+    if (timeMs >= this.#lastMs) this.#continue(timeMs, this.#runMs + ROUNDING_MS);
   }
 
   /**
@@ -91,6 +99,11 @@ export class GroupClock {
   #continue(timeMs: Millis, since: Millis): void {
     this.#lastMs = Math.max(this.#lastMs, timeMs);
     this.#lastRunMs = since;
+  }
+
+  /** Returns the reading of `#runMs` at which this node's own count reaches `timeMs`, or NEVER before the first entry. */
+  #runMsAt(timeMs: Millis): Millis {
+    return this.#lastRunMs === null ? NEVER : this.#lastRunMs + Math.max(0, timeMs - this.#lastMs);
   }
 
   get #exactMs(): number {
