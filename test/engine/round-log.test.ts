@@ -52,6 +52,12 @@ describe('the record of rounds', () => {
     );
   });
 
+  it('shows all rounds to a reader whose cursor is from before a restart', () => {
+    const { rounds, agree } = recorder();
+    agree(1, 'x');
+    assert.deepEqual([rounds.read(1).length, rounds.read(500).length], [0, 1]);
+  });
+
   it('adds up to the whole time of all values in the phases of the metrics', () => {
     const { rounds, agree } = recorder();
     agree(1, 'x');

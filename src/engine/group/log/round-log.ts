@@ -50,8 +50,9 @@ export class RoundLog {
     this.#clock = clock;
   }
 
-  /** Returns the recent rounds with a number above `after`. */
+  /** Returns the recent rounds with a number above `after`, or all of them if that number is from before a restart. */
   read(after: number): readonly RoundView[] {
+    if (after > this.#count) return this.read(0);
     const since = this.#clock.now() - AGE_MS_MAX;
     return this.#rounds
       .filter(({ number, arrivedAt }) => number > after && arrivedAt >= since)
