@@ -36,6 +36,27 @@ test('a node with a copy from before its last votes does not vote, whichever pee
   assert.equal(cluster.group(witness).master.view().self, false);
 });
 
+test('a node reopens its store only once if several groups find out together that it is an old copy', async () => {
+  const groups = ['main', 'one', 'two'];
+  const cluster = await Cluster.start({ groups });
+  const putBack = cluster.copyDisk('c');
+  for (const name of groups)
+    await cluster.result(cluster.group('a', name).proposals.submit({ machine: 'log', ...jsonDraft(name) }));
+  await cluster.run(100);
+  cluster.kill('c');
+  putBack();
+  await cluster.startNode('c');
+  await cluster.run(3000);
+  const logged = cluster.events.flatMap(({ name }) => (name.startsWith('store-') ? name : []));
+  // The other groups are only opened after main has found out.
+  assert.deepEqual(logged, ['store-failed', 'store-back', 'store-failed', 'store-failed', 'store-back']);
+  const voteChecks = cluster
+    .node('c')
+    .ready()
+    .filter(({ code }) => code === 'needs-readmission');
+  assert.equal(voteChecks.length, groups.length);
+});
+
 for (const earlierStarts of [0, 2]) {
   test(`a peer that was away for the last votes recognizes an old copy that was started ${earlierStarts} times before`, async () => {
     const cluster = await Cluster.start();
