@@ -1,9 +1,12 @@
 // A state machine makes a mistake on one node, which then takes over the state of the others.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { ANY } from '../../src/engine/group/checkpoints/state-repair.js';
 import { planRecovery } from '../../src/engine/offline/recover-group.js';
 import type { StateMachine } from '../../src/state/state-machine.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { Cluster } from '../sim/cluster.js';
+import { VALUE } from './failing-store.js';
 
 /** Counts its commands. With a mistake, it counts the commands for which `isWrong` returns true twice. */
 function tally(isWrong: (count: number) => boolean): StateMachine {
@@ -29,32 +32,36 @@ function tally(isWrong: (count: number) => boolean): StateMachine {
 
 class Repairing {
   readonly cluster: Cluster;
+  readonly #group: string;
 
-  private constructor(cluster: Cluster) {
+  private constructor(cluster: Cluster, group: string) {
     this.cluster = cluster;
+    this.#group = group;
   }
 
   /** A cluster in which the machine of node b makes mistakes. */
-  static async start(isWrong: (count: number) => boolean, nodes = ['a', 'b', 'c']): Promise<Repairing> {
+  static async start(isWrong: (count: number) => boolean, nodes = ['a', 'b', 'c'], group = 'main'): Promise<Repairing> {
     const machines = (node: string) => [tally((count) => node === 'b' && isWrong(count))];
-    return new Repairing(await Cluster.start({ nodes, machines }));
+    const groups = [...new Set(['main', group])];
+    return new Repairing(await Cluster.start({ nodes, groups, machines }), group);
   }
 
   get halted(): string | null {
-    return this.cluster.group('b').status().halted;
+    return this.cluster.group('b', this.#group).status().halted;
   }
 
-  /** Proposes enough commands for the nodes to compare their states. */
-  async write(): Promise<void> {
+  /** By default, proposes enough commands for the nodes to compare their states. */
+  async write(count = 70): Promise<void> {
     const command = { machine: 'tally', encoding: 'json', bytes: Buffer.from('1') } as const;
-    for (let times = 0; times < 70; times++) {
-      await this.cluster.answers([this.cluster.group('a').proposals.submit(command)]);
+    for (let times = 0; times < count; times++) {
+      await this.cluster.answers([this.cluster.group('a', this.#group).proposals.submit(command)]);
     }
   }
 
   /** The answer of this node, or the code of its error. */
   async read(id: string, read: 'local' | 'linearizable'): Promise<unknown> {
-    const [answer] = await this.cluster.answers([this.cluster.group(id).machines.query('tally', null, { read })]);
+    const { machines } = this.cluster.group(id, this.#group);
+    const [answer] = await this.cluster.answers([machines.query('tally', null, { read })]);
     return answer?.status === 'fulfilled' ? answer.value.answer : answer?.reason.code;
   }
 
@@ -97,6 +104,63 @@ test('a stopped node remembers that its state is wrong', async () => {
   test.cluster.isLost = () => false;
   await test.cluster.until('b has the state of the others', () => test.halted === null);
   assert.equal(await test.read('b', 'local'), 70);
+});
+
+/** Restarts b with a wrong checkpoint of the group `acme`, which it restores. It doesn't get its log until `finish` is called. */
+async function loadingWrongState(context: TestContext) {
+  const test = await Repairing.start((count) => count === 10, ['a', 'b', 'c'], 'acme');
+  const { cluster } = test;
+  await cluster.run(1000);
+  test.cutOff();
+  await test.write(30);
+  await cluster.result(cluster.group('b', 'acme').checkpoints.take());
+  await test.write();
+  await cluster.until('b has found out', () => test.halted !== null);
+  await cluster.run(100);
+  cluster.kill('b');
+  await cluster.startNode('b');
+  const isRestored = () => (cluster.node('b').group('acme')?.log.applied ?? -1) >= 0;
+  let open = (): void => undefined;
+  const gate = new Promise<void>((resolve) => {
+    open = resolve;
+  });
+  const { load } = SegmentStore.prototype;
+  context.mock.method(SegmentStore.prototype, 'load', async function (this: SegmentStore, id: string, from?: number) {
+    if (id !== 'main' && isRestored()) await gate;
+    return load.call(this, id, from);
+  });
+  await cluster.until('the state is restored', isRestored);
+  const finish = () => {
+    open();
+    return cluster.until('the group is loaded', () => test.halted !== null);
+  };
+  return { test, cluster, finish };
+}
+
+test('a restarted node does not show its wrong state while it loads the group', async (context) => {
+  const { test, cluster, finish } = await loadingWrongState(context);
+  assert.equal(await test.read('b', 'local'), 'store-unavailable');
+  assert.equal(cluster.group('b', 'acme').machines.present('tally', null), undefined);
+  await finish();
+  assert.equal(await test.read('b', 'local'), 'halted');
+});
+
+test('a restarted node does not show its wrong state if its store fails while it loads the group', async (context) => {
+  const { test, cluster, finish } = await loadingWrongState(context);
+  cluster.failNextCommit('b', 'before');
+  await cluster.result(cluster.group('a').proposals.submit(VALUE));
+  await cluster.until('the store is back', () => cluster.events.some(({ name }) => name === 'store-back'));
+  assert.equal(await test.read('b', 'local'), 'store-unavailable');
+  await finish();
+  assert.equal(await test.read('b', 'local'), 'halted');
+});
+
+test('a restarted node does not offer its wrong state to a peer while it loads the group', async (context) => {
+  const { cluster } = await loadingWrongState(context);
+  const { id } = cluster.node('c').group('acme') ?? assert.fail('the group is missing');
+  cluster.node('c').loop.send('b', id, { type: 'block-request', instance: 0, ...ANY });
+  await cluster.run(100);
+  assert.ok(!cluster.sent.some(({ from, message }) => from === 'b' && message.type === 'checkpoint-offer'));
 });
 
 test('a node that differs again and again waits longer before each repair', async () => {

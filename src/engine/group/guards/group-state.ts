@@ -20,7 +20,7 @@ interface StateBehavior {
   readonly code: ErrorCode;
   /** The check of /readyz that fails. Null if that is left to the checks of the membership and the log's position. */
   readonly check: 'store' | 'log' | null;
-  /** Whether local reads get this node's state. */
+  /** Whether local reads get this node's state, and peers its checkpoints. */
   readonly showsState: boolean;
   /**
    * Whether proposals are forwarded to another node, which must report their outcomes, because this node can't learn them from
@@ -30,7 +30,8 @@ interface StateBehavior {
 }
 
 export const STATE_BEHAVIOR: Readonly<Record<Exclude<GroupState['name'], 'running'>, StateBehavior>> = {
-  loading: { code: 'store-unavailable', check: 'store', showsState: true, forwardsProposals: false },
+  // The first load is running. Only its end tells whether the state was found to be wrong before the restart.
+  loading: { code: 'store-unavailable', check: 'store', showsState: false, forwardsProposals: false },
   // The store has failed, and is being reopened.
   'store-away': { code: 'store-unavailable', check: 'store', showsState: true, forwardsProposals: true },
   // The store hangs or is full, and the other nodes continue without this one.
@@ -55,6 +56,8 @@ export const STATE_BEHAVIOR: Readonly<Record<Exclude<GroupState['name'], 'runnin
 
 /** Returns whether a group can go from one phase to another. It never returns to a less final one. */
 export function mayFollow(former: Phase['name'], next: Phase['name']): boolean {
+  // A store failure doesn't end the first load, and `store-away` would show the state that is still being loaded.
+  if (former === 'loading' && next === 'store-away') return false;
   return FINALITY[next] >= FINALITY[former];
 }
 
