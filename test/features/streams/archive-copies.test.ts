@@ -13,7 +13,7 @@ import { jsonDraft } from '../../../src/state/state-machine.js';
 import { MemoryDisk } from '../../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
 import { damage, hasEntries, isReady, NEARLY_FULL } from '../../engine/kept-log.js';
-import { Cluster, type ClusterOptions } from '../../sim/cluster.js';
+import { Cluster, type ClusterOptions, KEEP_INSTANCES } from '../../sim/cluster.js';
 import {
   ALL_STREAMS,
   addGarbage,
@@ -359,6 +359,48 @@ test('a compaction fails if the store fails during its trim, and succeeds when i
     assert.ok(!cluster.hasOnDisk('b', 'secret-value'));
     assert.deepEqual(await load(cluster, 'b', 's'), lines);
   }
+});
+
+test('a compaction fails if the store fails during a trim that began before trimming was paused', async (t) => {
+  const cluster = await started();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  cluster.kill('c');
+  await addGarbage(cluster);
+  await retain(cluster, { keepInstances: 1000 });
+  await append(cluster, 'secret', 40, 50_000);
+  await remove(cluster, 'secret');
+  await addGarbage(cluster, 80, 10);
+  for (const id of ['a', 'b']) await cluster.result(cluster.group(id).checkpoints.take());
+
+  // Node c installs a checkpoint, and copies some of the deleted values. Its disk hangs in the next step, so its trim has to wait.
+  let release: (() => void) | undefined;
+  const { extend } = StoredLog.prototype;
+  t.mock.method(StoredLog.prototype, 'extend', function (this: StoredLog, ...args: Parameters<typeof extend>) {
+    if (cluster.hasOnDisk('c', 'secret-value')) release ??= cluster.hangDisk('c');
+    return extend.apply(this, args);
+  });
+  await cluster.startNode('c');
+  await cluster.until('the disk hangs', () => release !== undefined);
+  await retain(cluster, { keepInstances: KEEP_INSTANCES });
+  await retain(cluster, { trimming: 'paused' });
+  await cluster.run(100);
+
+  const { trim } = SegmentStore.prototype;
+  async function failingTrim(this: SegmentStore, ...args: Parameters<typeof trim>) {
+    // This waits for the running flush, which must not be the one that fails.
+    await this.commit([]);
+    cluster.failNextCommit('c', 'before');
+    return trim.apply(this, args);
+  }
+  t.mock.method(SegmentStore.prototype, 'trim', failingTrim, { times: 1 });
+  // The rewrite succeeds if other groups delay it until the store is open again.
+  t.mock.method(SegmentStore.prototype, 'compact', async () => {}, { times: 1 });
+  const compact = () => cluster.result(cluster.node('c').compact({ deadline: Infinity }));
+  cluster.time.after(100, () => release?.());
+  await assert.rejects(compact(), { code: 'store-unavailable', message: /group main: the store failed/ });
+  assert.ok(cluster.hasOnDisk('c', 'secret-value'));
+  await cluster.until('c is ready', () => isReady(cluster, 'c'));
+  assert.deepEqual([await compact(), cluster.hasOnDisk('c', 'secret-value')], [[], false]);
 });
 
 test('nodes that have all forgotten a move do not report the moved values as lost', async () => {

@@ -223,4 +223,10 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     'test/engine/borrowed-reserve.test.ts',
     'a store whose trims lag refuses further moves, and accepts them again when it has trimmed',
   ),
+  scripted(
+    'a compaction does not wait for a trim while trimming is paused',
+    { 'erasure-waits-for-trims': [/^/, "if (settings.retention.trimming === 'running') "] },
+    COPIES,
+    'a compaction fails if the store fails during a trim that began before trimming was paused',
+  ),
 ];

@@ -77,8 +77,9 @@ export class Erasure {
       const others = Object.keys(marks.end.uses).filter((machine) => machine !== STREAM);
       const hasOthers = marks.mayHaveUsed(others, held, limit - 1) && marks.sizesOf(held, limit).otherBytes > 0;
       if (held < limit && (cut >= held || hasOthers)) await mover.moveBefore(skipped.idOf(limit));
-      await this.#trim(keptLog.bounds.firstRetained, cut);
     }
+    // Nothing more expires while trimming is paused, but a trim from before the pause might still be running, and could fail.
+    await this.#trim(keptLog.bounds.firstRetained, cut);
     // Whether or not values remain, the result tells the operator that everything before the stored log is gone. That must still
     // be true after a crash, so wait until the trim is on disk.
     const remaining = cut < this.#firstStored ? null : this.#describeRemaining(cut);
@@ -95,8 +96,8 @@ export class Erasure {
   }
 
   /**
-   * Trims the log below `before`, after taking a checkpoint if that is needed. Throws store-unavailable if it can't, unless the
-   * log already begins after `cut`.
+   * Trims the log below `before`, after taking a checkpoint if that is needed, and waits until no trim is running. Throws
+   * store-unavailable if it can't, unless the log already begins after `cut`.
    */
   async #trim(before: InstanceId, cut: InstanceId): Promise<void> {
     const { checkpoints, clock, replicated, trimmer } = this.#group;

@@ -267,9 +267,10 @@ export class KeptLog {
    * Resolves when this node's disk says that the log before `firstKept` has expired. Otherwise, after a crash, the node might
    * copy those entries back from a member that still has them.
    *
-   * Success also proves that no earlier trim has failed, because the store would then refuse all writes until it's reopened.
-   * StoredLog's ranges can't prove that, since they change before the store does. This throws while the group is suspended,
-   * because the write would wait for the reopened store and succeed there, although that store still has the entries.
+   * Success also proves that no finished trim has failed, because the store would then refuse all writes until it's reopened.
+   * StoredLog's ranges can't prove that, since they change before the store does. The caller must first wait for a running trim,
+   * which this write could overtake. This throws while the group is suspended, because the write would wait for the reopened
+   * store and succeed there, although that store still has the entries.
    */
   async forgetDurably(): Promise<void> {
     const { loop } = this.#group;
