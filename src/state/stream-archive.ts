@@ -27,7 +27,8 @@
 //    ids between two rows have no live values.
 // 2. The log is kept from `heldFrom` on, so it has every page, and it continues where `range` ends.
 // 3. A dead value never comes back to life. So any page, and any original instance, is a valid source for its range forever, and
-//    a move that was prepared on an older state is still right. It's only refused if another move came first.
+//    a move that was prepared on an older state is still right. It's only refused if another move came first, or if the archive
+//    is empty and the move's values were all deleted in the meantime, because the log might no longer continue where it ends.
 // 4. A page only has values that were live in the instance that has it. So once the log is trimmed past a deletion, no copy of
 //    the deleted values is left.
 // 5. Deleting a stream appends a tombstone to it, the "deletion mark". The last one counts as live for as long as the group
