@@ -211,6 +211,28 @@ describe('the mesh', () => {
     }
   });
 
+  test('a node that joins keeps its link and loses no message, whichever id is smaller', async () => {
+    for (const [memberId, newId] of [
+      ['a', 'b'],
+      ['b', 'a'],
+    ] as const) {
+      const [member, port] = [await start(memberId), await freePort()];
+      const newcomer = await start(newId, { url: `http://127.0.0.1:${port}` }, port);
+      newcomer.transport.setPeers([member.address]);
+      await linked(member, newcomer);
+      member.transport.setPeers([newcomer.address]);
+      await Promise.all([1, 2, 3].map((open) => reached(newcomer, member, open)));
+      await reached(member, newcomer, 4);
+      assert.deepEqual(member.heard.opens(newId), [1, 2, 3]);
+      for (const { events } of [member, newcomer])
+        assert.deepEqual(
+          events.filter(({ level }) => level !== 'debug').map(({ name }) => name),
+          ['mesh-up'],
+        );
+      await Promise.all([member.stop(), newcomer.stop()]);
+    }
+  });
+
   test('a member that started during an attempt to reach it is looked for again before it is refused', async (t) => {
     const [b, port] = [await start('b'), await freePort()];
     const starting = new WebSocketServer({ port, host: '127.0.0.1' });
@@ -424,4 +446,19 @@ describe('the mesh', () => {
     );
     assert.equal(a.transport.isConnected('b'), false);
   });
+});
+
+test('a copy that connected before its id was a member is no longer heard once it is', async (t) => {
+  const real = (await MeshNode.start('a')).listen();
+  t.after(() => real.stop());
+  for (const url of [real.address.url, `http://127.0.0.1:${await freePort()}`, '']) {
+    const b = (await MeshNode.start('b')).listen();
+    const copy = await new RawPeer(b.port).shake({ id: 'a', url: real.address.url, incarnation: 'copy' }, 'b');
+    t.after(() => b.stop());
+    b.transport.setPeers([{ id: 'a', url }]);
+    copy.post(copy.frame([{ group: 'main', message: ask(1) }]));
+    await until('it is heard or closed', () => b.heard.got.length > 0 || copy.closed !== null);
+    assert.deepEqual(b.heard.got, []);
+    await b.stop();
+  }
 });

@@ -571,4 +571,16 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/engine/slow-links.test.ts',
     'two proposers of large values both finish, and neither repeats its vote in a promise',
   ),
+  scripted(
+    'a link stays unverified when its peer becomes a member',
+    { 'new-members-are-verified': never },
+    'test/net/mesh.test.ts',
+    'a copy that connected before its id was a member is no longer heard once it is',
+  ),
+  scripted(
+    'a link is verified by any answer at the address of its peer',
+    { 'probes-must-find-the-process': always },
+    'test/net/mesh.test.ts',
+    'a copy that connected before its id was a member is no longer heard once it is',
+  ),
 ];
