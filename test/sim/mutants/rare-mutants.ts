@@ -583,4 +583,10 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/net/mesh.test.ts',
     'a copy that connected before its id was a member is no longer heard once it is',
   ),
+  scripted(
+    'a snapshot has the time of an instance that has halted',
+    { 'captures-see-whole-instances': instead('return this.isConsistent;') },
+    'test/state/replicated-state.test.ts',
+    'a state that has halted at the first command of an instance answers queries, but has no snapshot or digest',
+  ),
 ];

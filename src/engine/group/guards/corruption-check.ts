@@ -92,7 +92,7 @@ export class CorruptionCheck {
 
   #digests(instance: InstanceId): readonly MachineDigest[] | null {
     const { replicated, trace } = this.#group;
-    if (!replicated.isConsistent) return null;
+    if (!replicated.canCapture) return null;
     try {
       return replicated.snapshots.digests();
     } catch (error) {
