@@ -403,6 +403,35 @@ test('a record that cannot be read keeps its segment until it can be copied', as
   await store.close();
 });
 
+test('a record that could not be read for a while survives a restart, although its segment has no index', async (t) => {
+  const disk = new MemoryDisk();
+  const store = new SegmentStore(disk, { segmentBytes: 1024 * 1024 });
+  await store.open();
+  // The next segment would begin with a copy of a small record.
+  await store.commit(one('idle', record(0, 'x'.repeat(100_000))));
+  const { path, start } = (await findItem(disk, ({ kind }) => kind === 'record')) ?? assert.fail();
+  const number = Number.parseInt(path, 10);
+  const open = disk.open.bind(disk);
+  const failing = t.mock.method(disk, 'open', (name: string, mode: OpenMode) =>
+    name.startsWith(positionsFile(number)) ? Promise.reject(new Error('EIO')) : open(name, mode),
+  );
+  for (let instance = 0; instance < 100; instance++) {
+    await store.commit(one('busy', record(instance, 'x'.repeat(50_000))));
+    // Recovery could confirm the first record by its checksum if it were still the newest of its group.
+    if (instance === 30) await store.commit(one('idle', record(1, 'newer')));
+  }
+  const flip = () => change(disk, path, start, 1, (byte) => byte ^ 1);
+  await flip();
+  await store.trim('busy', 99);
+  await flip();
+  failing.mock.restore();
+  await store.open();
+  assert.equal((await store.read('idle', 0, 2, 1e9)).length, 2);
+  await store.trim('busy', 99);
+  assert.equal(disk.files.has(segmentFile(number + 1)), false);
+  await store.close();
+});
+
 test('a missing segment does not bring back a vote that it has replaced', async () => {
   const disk = new MemoryDisk();
   const store = new SegmentStore(disk, { segmentBytes: 64 * 1024 });

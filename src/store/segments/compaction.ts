@@ -29,8 +29,7 @@
 //    read, and a copy of the old vote would then become the newest record of that instance.
 // 3. The newest SEGMENTS_KEPT segments stay, because recovery reads the small state from them.
 // 4. While a segment has no index, no later segment is removed. Recovery checks the end of such a segment against the first frame
-//    of the next one, and would mark records as lost if that were gone. There's one exception: a pass that finds an unreadable
-//    record in such a segment copies the others, and then moves on to later segments.
+//    of the next one, and would mark records as lost if that were gone. Every step chooses its segment from `#removable`.
 // 5. A segment's file is removed before its index, because a crash between the two must not leave a segment without an index.
 import { messageOf } from '../../base/message-of.js';
 import type { GroupId, InstanceId } from '../../core/ids.js';
@@ -190,9 +189,8 @@ export class Compaction {
     if (this.#isStopped) throw new Error('the store was closed or reopened');
     await writer.saved;
     this.#invalidateCache();
-    // Skip damaged segments, but stop at one without an index (invariant 4).
-    const oldest = segments.find((segment) => !damaged.has(segment) || !segment.isIndexed);
-    if (oldest === undefined || oldest.number >= this.#reusedFrom || damaged.has(oldest)) return false;
+    const oldest = this.#removable(segments).find((segment) => !damaged.has(segment));
+    if (oldest === undefined || oldest.number >= this.#reusedFrom) return false;
     const isRecent = segments.slice(-SEGMENTS_KEPT).includes(oldest);
     if (isRecent || this.#neededIn(oldest).next().done !== true) {
       const copiedBytes = isRecent ? 0 : this.#keptBytes(oldest);
@@ -247,7 +245,7 @@ export class Compaction {
         await this.#rewrite(sparse, damaged);
         continue;
       }
-      const oldest = segments.slice(0, -SEGMENTS_KEPT).find((segment) => !damaged.has(segment));
+      const oldest = this.#removable().find((segment) => !damaged.has(segment));
       if (oldest === undefined || oldest.number > lastNumber || !this.#isWasteful()) return;
       if (!(await this.#quotaAllows(this.#keptBytes(oldest)))) return;
       await this.#rewrite(oldest, damaged);
@@ -278,15 +276,21 @@ export class Compaction {
     map.changed.clear();
   }
 
+  /**
+   * Returns these segments up to and including the first one without an index (invariant 4). By default, it leaves out the newest
+   * ones (invariant 3).
+   */
+  #removable(segments: readonly Segment[] = this.#log.segments.slice(0, -SEGMENTS_KEPT)): readonly Segment[] {
+    const unindexed = segments.findIndex(({ isIndexed }) => !isIndexed);
+    return unindexed < 0 ? segments : segments.slice(0, unindexed + 1);
+  }
+
   /** Returns the oldest segment whose records were all trimmed or written again later, or null. */
   #findUnneeded(): Segment | null {
-    for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
-      if (!this.#keptBytesCache.has(segment)) {
-        if (this.#neededIn(segment).next().done === true) return segment;
-        this.#keptBytesCache.set(segment, this.#keptBytes(segment));
-      }
-      // Invariant 4.
-      if (!segment.isIndexed) return null;
+    for (const segment of this.#removable()) {
+      if (this.#keptBytesCache.has(segment)) continue;
+      if (this.#neededIn(segment).next().done === true) return segment;
+      this.#keptBytesCache.set(segment, this.#keptBytes(segment));
     }
     return null;
   }
@@ -296,13 +300,12 @@ export class Compaction {
     // `store.space()` would hide the space that the reserve file lacks. Copies must be able to use that space, because the
     // reserve file may only fit again after the sparse segments are gone.
     const { free } = await this.#store.quota.space();
-    for (const segment of this.#log.segments.slice(0, -SEGMENTS_KEPT)) {
+    for (const segment of this.#removable()) {
       if (segment.number > lastNumber) break;
       const keptBytes = this.#keptBytes(segment);
       const isSparse =
         keptBytes < SPARSE_SHARE * segment.size && !damaged.has(segment) && !this.#isBeingTrimmed(segment);
       if (isSparse && keptBytes <= COPY_SHARE * free && (await this.#quotaAllows(keptBytes))) return segment;
-      if (!segment.isIndexed) break;
     }
     return null;
   }

@@ -589,4 +589,10 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/state/replicated-state.test.ts',
     'a state that has halted at the first command of an instance answers queries, but has no snapshot or digest',
   ),
+  scripted(
+    'compaction removes the segment after one without an index',
+    { 'segments-wait-for-older-indexes': instead('return segments;') },
+    'test/store/segment-store.test.ts',
+    'a record that could not be read for a while survives a restart, although its segment has no index',
+  ),
 ];
