@@ -19,10 +19,10 @@
 // 4. The table is bounded. While it's full, which takes a full disk or a flood, `apply` isn't called: see `isFullFor`.
 import type { InstanceId } from '../core/ids.js';
 import type { Encoding } from './format/command.js';
-import { type MemberFormat, RowFormat } from './tables/row-format.js';
+import { type Changes, type MemberFormat, RowFormat } from './tables/row-format.js';
 import { SortedList } from './tables/sorted-list.js';
 import { Table } from './tables/table.js';
-import type { Tables } from './tables/tables.js';
+import type { TableChanges, Tables } from './tables/tables.js';
 import { bytesOfText } from './tables/text-bytes.js';
 
 /** `text` is JSON, plain text or base64. It has passed all checks of an append, so appending it can't fail. */
@@ -61,7 +61,8 @@ const APPENDS_MAX = 1024;
 
 /**
  * Events count as memory, but not in the checksum of the tables. Only the proposer's copy gets into the log, so an event with a
- * wrong `Date.now()` does no harm, and must not make the nodes replace their states.
+ * wrong `Date.now()` does no harm, and must not make the nodes replace their states. A restore relies on this when it erases
+ * events in a snapshot.
  */
 const EVENTS: MemberFormat<readonly MachineEvent[]> = {
   write: (_former, next) => next,
@@ -70,6 +71,7 @@ const EVENTS: MemberFormat<readonly MachineEvent[]> = {
     size.bytes += bytesOf(events);
   },
 };
+const KIND = 'outbox';
 const FORMAT = new RowFormat<CommandEvents>({
   instance: null,
   index: null,
@@ -117,7 +119,7 @@ export class Outbox {
 
   constructor(tables: Tables, applying: () => { readonly instance: InstanceId }) {
     this.#rows = new Table(tables, {
-      kind: 'outbox',
+      kind: KIND,
       format: FORMAT,
       blank: BLANK,
       onChange: (former, next) => {
@@ -213,6 +215,17 @@ export class Outbox {
 /** Returns the reason for refusing a command while the machine's outbox is full. */
 export function tooManyEvents(machine: string): string {
   return `too many events of machine ${machine} are waiting to be appended; try again later, and check that the disks have space`;
+}
+
+/** Returns a line of a snapshot of the tables, with each waiting event in it replaced by the result of `change`. */
+export function mapEvents(line: TableChanges, change: (event: MachineEvent) => MachineEvent): TableChanges {
+  const [kind, ...rows] = line;
+  if (kind !== KIND) return line;
+  for (let at = 1; at < rows.length; at += 2) {
+    const row = FORMAT.change({ ...BLANK }, rows[at] as Changes);
+    rows[at] = FORMAT.changes(BLANK, { ...row, events: row.events.map(change) });
+  }
+  return [kind, ...rows];
 }
 
 /** Returns about how much memory the events take, which is more than they add to the log. */

@@ -128,14 +128,18 @@ export async function readBackup(stream: AsyncIterable<Uint8Array>): Promise<Bac
   };
 }
 
-/** Reads a backup to its end, and passes each piece of its log to `see`. Throws SnapshotDamaged. */
+/**
+ * Reads a backup to its end, and passes each piece of its log to `see`, and each group's snapshot to `seeState`. Throws
+ * SnapshotDamaged.
+ */
 export async function checkBackup(
   stream: AsyncIterable<Uint8Array>,
   see?: (piece: BackupValues) => void,
+  seeState?: (state: Section) => Promise<void>,
 ): Promise<BackupSummary> {
   const { header, groups, log } = await readBackup(stream);
   const holes: BackupHole[] = [];
-  for await (const { chunks } of groups) for await (const _ of chunks);
+  for await (const state of groups) await seeState?.(state);
   for await (const piece of log) {
     addHole(holes, piece);
     see?.(piece);

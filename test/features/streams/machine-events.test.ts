@@ -1,9 +1,11 @@
 // The events of defined machines on three nodes, as the engine's callers see them.
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { type AnyMachine, defineMachine, Halt, reject } from 'paxmesh';
 import { UNLIMITED } from '../../../src/engine/log-store.js';
 import { factoryOf } from '../../../src/node/machines.js';
+import { StreamErasure } from '../../../src/state/snapshot/stream-erasure.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
 import { backupOf } from '../../engine/kept-log.js';
 import { Cluster, type ClusterOptions } from '../../sim/cluster.js';
@@ -39,17 +41,18 @@ async function start(options: ClusterOptions = {}, definitions = (): AnyMachine[
   const submit = (order: Order, { node = cluster.master, ...more }: Record<string, string | number> = {}) =>
     cluster.group(String(node)).proposals.submit({ machine: 'one', ...jsonDraft(order), ...more });
   /** Returns what the log of this node has at this moment. */
-  const events = async (node = cluster.master): Promise<string[]> => {
+  const values = async (streamPrefix: string, node = cluster.master) => {
     const { log } = cluster.group(node);
-    const found: string[] = [];
+    const found = [];
     for (let from = log.firstKept, end = log.applied; from <= end; ) {
-      const { items, next } = await cluster.result(log.page(from, 1000, { streamPrefix: 'out' }));
-      for (const { valueJson } of items.flatMap(({ values }) => values))
-        found.push(JSON.parse(String(valueJson)).trim());
+      const { items, next } = await cluster.result(log.page(from, 1000, { streamPrefix }));
+      found.push(...items.flatMap((item) => item.values));
       from = next;
     }
     return found;
   };
+  const events = async (node = cluster.master): Promise<string[]> =>
+    (await values('out', node)).map(({ valueJson }) => JSON.parse(String(valueJson)).trim());
   const activity = (node = cluster.master) => cluster.group(node).status().machineActivity['one'];
   const setSpace = (space = UNLIMITED): void => {
     for (const id of cluster.ids) cluster.setSpace(id, space);
@@ -78,7 +81,7 @@ async function start(options: ClusterOptions = {}, definitions = (): AnyMachine[
     for (const id of ids) await cluster.startNode(id);
     await cluster.run(15_000);
   };
-  return { activity, cluster, events, fillAfterNextCommit, restart, setSpace, strand, submit };
+  return { activity, cluster, events, fillAfterNextCommit, restart, setSpace, strand, submit, values };
 }
 
 test('events are in their stream when the command is answered, in the order of the commands of all machines', async () => {
@@ -184,6 +187,32 @@ test('a restored backup appends the events that were waiting, and only those', a
   const { cluster, events } = await start({ backup: await backupOf(old.cluster, 'a'), seed: 2 });
   await cluster.run(5000);
   assert.deepEqual(await events(), ['before', 'waiting']);
+});
+
+test('a restore erases the waiting events of an erased stream, and no others', async () => {
+  const mover = defineMachine({
+    name: 'one',
+    initial: () => ({}),
+    apply(_state, { afterMs, values }: Order, { append, setTimer }) {
+      if (afterMs !== undefined) return void setTimer('later', afterMs, { values });
+      for (const stream of values) append(stream, 'an address', { metadata: { type: 'Moved' } });
+    },
+  });
+  const old = await start({}, () => [mover]);
+  await old.strand('person/17', 'person/18', 'person/17');
+  const [backup, erasure] = [await backupOf(old.cluster, 'a'), new StreamErasure(['person/17'])];
+  const { cluster, values } = await start({ backup, erasure, seed: 2 }, () => [mover]);
+  await cluster.run(5000);
+  assert.deepEqual(
+    (await values('person/')).map(({ valueJson, metadataJson }) => [String(valueJson), metadataJson ?? null]),
+    [
+      ['null', null],
+      ['"an address"', '{"type":"Moved"}'],
+      ['null', null],
+    ],
+  );
+  await erasure.check(Readable.from([backup]));
+  assert.deepEqual(erasure.found, [{ group: 'main', stream: 'person/17', values: 2 }]);
 });
 
 test('waiting events survive a new version of their machine', async () => {
