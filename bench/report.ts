@@ -34,8 +34,8 @@ const page = `# Benchmarks
   at p50 and ${quantile(syncs, 0.99).toFixed(2)} ms at p99.
 - **Versions:** ${versions.join(', ')}.
 - **Method:** values have 100 bytes, and every system syncs each commit to disk. The systems warm up and then take turns. Each figure is
-  the median of several rounds, and a ratio compares commits per second with the first system in the same round. Parentheses show
-  the range of the rounds. CPU time is per commit, summed over all three servers.
+  the median of several rounds, and parentheses show their range. A ratio compares two systems within each round, so it
+  can differ from the ratio of their medians. CPU time is per commit, summed over all three servers.
 
 With so few cores, this mostly measures CPU time. On separate machines, add a round trip to each commit.
 
@@ -58,7 +58,7 @@ ${phxpaxos === undefined ? 'This run left PhxPaxos out.' : run('phxpaxos', phxpa
 Paxmesh can't match PhxPaxos for a lone commit: three bare Node.js processes that only pass a message and sync a write already need
 more CPU time than it does.
 
-## Followers
+## Feed subscribers
 
 500 followers on the leader get each commit, one commit at a time. Latency is measured from the request, and all followers run in one process.
 
