@@ -60,7 +60,7 @@ more CPU time than it does.
 
 ## Feed subscribers
 
-500 followers on the leader get each commit, one commit at a time. Latency is measured from the request, and all followers run in one process.
+500 subscribers on the leader get each commit, one commit at a time. Latency is measured from the request, and all subscribers run in one process.
 
 ${run('followers')}
 

@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { StatefulSet } from 'kubernetes-types/apps/v1.js';
 import type { Container, Node, Pod } from 'kubernetes-types/core/v1.js';
 import { parseAllDocuments } from 'yaml';
 import type { MembersView } from '../../src/engine/views.js';
@@ -13,8 +12,8 @@ import { isReady, type Namespace, WAIT_SECONDS, waitUntil } from './namespace.js
 const DEPLOY = fileURLToPath(new URL('deploy', import.meta.resolve('#package.json')));
 /** Smaller than in the manifests, so that five pods fit on a laptop. */
 const REQUESTS = { cpu: '100m', memory: '256Mi' };
-const VOLUME_SIZE = '2Gi';
-/** The port on which the load's pod receives the test's calls. */
+const PROBLEMS_SHOWN = 10;
+/** The port on which the load receives the test's calls. It only listens on the pod's loopback address. */
 const CONTROL_PORT = 8080;
 /** Passes one call to the load. `kubectl exec` works on every cluster, whereas firewalls often block the API server's proxy. */
 const CALL = `
@@ -67,9 +66,10 @@ export class Installation {
     await this.call('start');
   }
 
-  /** Applies a file of `deploy`, with the image under test and smaller requests. */
-  async apply(file: string): Promise<void> {
-    const manifests = parseAllDocuments(readFileSync(join(DEPLOY, file), 'utf8')).map((document) => document.toJS());
+  /** Applies a file of `deploy`, with the image under test and smaller requests. `edit` can change its text. */
+  async apply(file: string, edit = (yaml: string) => yaml): Promise<void> {
+    const yaml = edit(readFileSync(join(DEPLOY, file), 'utf8'));
+    const manifests = parseAllDocuments(yaml).map((document) => document.toJS());
     const hasFewHosts = (await this.countHosts()) < 3;
     for (const { kind, spec } of manifests) {
       const pod = kind === 'Pod' ? spec : spec.template?.spec;
@@ -79,8 +79,6 @@ export class Installation {
         container.image = this.#image;
         container.resources = { ...container.resources, requests: REQUESTS };
       }
-      for (const claim of (spec as StatefulSet['spec'])?.volumeClaimTemplates ?? [])
-        claim.spec = { ...claim.spec, resources: { requests: { storage: VOLUME_SIZE } } };
     }
     await this.namespace.apply(manifests);
   }
@@ -96,8 +94,16 @@ export class Installation {
     name: Name,
     ...args: Parameters<Methods[Name]>
   ): Promise<Awaited<ReturnType<Methods[Name]>>> {
-    const node = ['node', '--input-type=module', '--eval', CALL, JSON.stringify([name, ...args])];
-    return JSON.parse(String(await this.namespace.kubectl(['exec', 'load', '--', ...node])));
+    return JSON.parse(String(await this.namespace.kubectl(['exec', 'load', '--', ...callCommand(name, ...args)])));
+  }
+
+  /** Reads every value through every pod, and returns the number of acknowledged ones. Throws if any is wrong. */
+  async compare(): Promise<number> {
+    const addresses = (await this.namespace.pods()).map(({ status }) => status?.podIP ?? '');
+    const urls = addresses.map((address) => `http://${address.includes(':') ? `[${address}]` : address}:7001`);
+    const { compared, problems } = await this.call('compare', urls);
+    if (problems.length === 0) return compared;
+    throw new Error([`${problems.length} values are wrong`, ...problems.slice(0, PROBLEMS_SHOWN)].join('\n'));
   }
 
   /** Runs the command `paxmesh` in the load's pod, from where it reaches the nodes through their Service. */
@@ -133,12 +139,10 @@ export class Installation {
   async untilPodIsReady(name: string): Promise<void> {
     await this.namespace.run(`wait pod/${name} --for condition=Ready --timeout ${WAIT_SECONDS}s`);
   }
+}
 
-  /** Returns the address of each pod of Paxmesh. */
-  async urls(): Promise<string[]> {
-    const addresses = (await this.namespace.pods()).map(({ status }) => status?.podIP ?? '');
-    return addresses.map((address) => `http://${address.includes(':') ? `[${address}]` : address}:7001`);
-  }
+function callCommand(name: keyof Methods, ...args: readonly unknown[]): string[] {
+  return ['node', '--input-type=module', '--eval', CALL, JSON.stringify([name, ...args])];
 }
 
 /** Returns the pod that runs load.ts, and the ConfigMap with its code. */
@@ -150,9 +154,12 @@ function loadManifests(image: string): object[] {
   const pod: Pod = {
     apiVersion: 'v1',
     kind: 'Pod',
-    metadata: { name: 'load' },
+    // The acknowledgments are only in its memory, so it must be neither restarted nor moved by an autoscaler.
+    metadata: {
+      name: 'load',
+      annotations: { 'cluster-autoscaler.kubernetes.io/safe-to-evict': 'false', 'karpenter.sh/do-not-disrupt': 'true' },
+    },
     spec: {
-      // The acknowledgements are only in its memory, so a restart would forget what the cluster must have.
       restartPolicy: 'Never',
       securityContext: { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } },
       containers: [
@@ -166,7 +173,12 @@ function loadManifests(image: string): object[] {
             { name: 'PAXMESH_URL', value: 'http://paxmesh:7001' },
             { name: 'CONTROL_PORT', value: String(CONTROL_PORT) },
           ],
-          readinessProbe: { tcpSocket: { port: CONTROL_PORT }, periodSeconds: 2, failureThreshold: 30 },
+          startupProbe: {
+            exec: { command: callCommand('ping') },
+            periodSeconds: 2,
+            timeoutSeconds: 10,
+            failureThreshold: 60,
+          },
           resources: { requests: REQUESTS },
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
           volumeMounts: [{ name: 'code', mountPath: '/app/load' }],

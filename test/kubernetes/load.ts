@@ -21,7 +21,8 @@ const PLAIN = 'plain HTTP';
 /** The pauses between two writes. The plain writer's is shorter, so that it also hits brief gaps. */
 const THINK_MS = { plain: 100, client: 400 };
 const PLAIN_TIMEOUT_MS = 15_000;
-const CONSUMER_TIMEOUT_MS = 120_000;
+/** The longest wait for a writer or the consumer. After an outage, the consumer can pause for a minute. */
+const WAIT_MS = 120_000;
 const GROUP = '/v1/groups/main';
 const { PAXMESH_URL = '', PAXMESH_TOKEN, PAXMESH_STORE = '', CONTROL_PORT } = process.env;
 const headers = { authorization: `Bearer ${PAXMESH_TOKEN}` };
@@ -33,6 +34,9 @@ let figures: Figures = { acknowledged: 0, slowestMs: 0, failures: {} };
 let firstUnsaved = new Map<string, number>();
 
 const METHODS = {
+  /** The pod's startup probe. */
+  async ping(): Promise<void> {},
+
   async start(): Promise<void> {
     void keepWriting(PLAIN, postOnce);
     for (const name of STREAMS) {
@@ -48,6 +52,17 @@ const METHODS = {
     const taken = figures;
     figures = { acknowledged: 0, slowestMs: 0, failures: {} };
     return taken;
+  },
+
+  /** Waits until each writer has got an acknowledgment for a new write. */
+  async untilAllWrite(): Promise<void> {
+    const deadline = performance.now() + WAIT_MS;
+    for (const [name, writes, from] of Array.from(writesOf, ([name, each]) => [name, each, each.length] as const)) {
+      while (!writes.slice(from).some(({ outcome }) => outcome === 'acknowledged')) {
+        if (performance.now() > deadline) throw new Error(`the writer ${name} can't write any more`);
+        await pause(THINK_MS.plain);
+      }
+    }
   },
 
   /** Marks the point up to which a restore or a recovery must keep everything. */
@@ -69,13 +84,14 @@ const METHODS = {
     const expected = new Map([...writesOf].map(([name, writes]) => [name, [...writes]]));
     const problems: string[] = [];
     for (const url of urls) {
-      const node = new Paxmesh({ urls: url });
+      // With a custom `fetch`, the client never switches to another member.
+      const node = new Paxmesh({ urls: url, fetch });
       const note = (name: string, found: readonly string[]) =>
         problems.push(...found.map((problem) => `${name}, read through ${url}: ${problem}`));
       for (const name of STREAMS) {
         const originals = await readStream(node, name);
         note(name, differences(expected.get(name) ?? [], originals));
-        await node.consumer('copier').reached(undefined, { timeoutMs: CONSUMER_TIMEOUT_MS });
+        await node.consumer('copier').reached(undefined, { timeoutMs: WAIT_MS });
         note(name, copyDifferences(originals, await readStream(node, `copies/${name}`)));
       }
       // After those linearizable reads, the node has applied everything that's expected.
@@ -86,16 +102,21 @@ const METHODS = {
     return { compared, problems };
   },
 
-  /** Deletes the keys that match this pattern from the pool's Redis servers. */
-  async deleteKeys(pattern: string): Promise<void> {
-    const script = "for _, key in ipairs(redis.call('KEYS', ARGV[1])) do redis.call('UNLINK', key) end";
-    for (const address of new Set(PAXMESH_STORE.split(','))) {
-      const url = new URL(address);
-      const db = url.searchParams.get('db');
-      url.search = db === null ? '' : `db=${db}`;
-      const redis = new Redis(url.href);
-      await redis.eval(script, 0, pattern).finally(() => redis.disconnect());
-    }
+  /** Deletes the keys that match this pattern from the pool's Redis servers. Each server loses them all at once. */
+  deleteKeys(match: string): Promise<void> {
+    return onEachRedis(async (redis) => {
+      const keys: string[] = [];
+      for await (const found of redis.scanStream({ match, count: 1000 })) keys.push(...found);
+      if (keys.length > 0) await redis.unlink(keys);
+    });
+  },
+
+  /** Deletes the function libraries that match this pattern. Nodes use them to notice that their keys were deleted. */
+  deleteFunctions(pattern: string): Promise<void> {
+    return onEachRedis(async (redis) => {
+      const libraries = (await redis.call('FUNCTION', 'LIST', 'LIBRARYNAME', pattern)) as [string, string][];
+      for (const [, name] of libraries) await redis.call('FUNCTION', 'DELETE', name);
+    });
   },
 };
 
@@ -109,7 +130,7 @@ createServer(async (call, response) => {
   } catch (error) {
     response.writeHead(500).end(error instanceof Error ? error.stack : String(error));
   }
-}).listen(Number(CONTROL_PORT));
+}).listen(Number(CONTROL_PORT), '127.0.0.1');
 // The first process of a container ignores signals that it doesn't handle.
 process.on('SIGTERM', () => process.exit());
 
@@ -179,5 +200,16 @@ async function readLog(url: string): Promise<StoredValue[]> {
     for (const item of items) for (const { value } of item.values) stored.push({ value, position: positionOf(item) });
     if (next > lastChosen) return stored;
     from = `&from=${next}`;
+  }
+}
+
+async function onEachRedis(work: (redis: Redis) => Promise<void>): Promise<void> {
+  for (const address of new Set(PAXMESH_STORE.split(','))) {
+    // The other parameters are only for Paxmesh.
+    const url = new URL(address);
+    const db = url.searchParams.get('db');
+    url.search = db === null ? '' : `db=${db}`;
+    const redis = new Redis(url.href);
+    await work(redis).finally(() => redis.disconnect());
   }
 }

@@ -3,7 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { buffer, text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Pod } from 'kubernetes-types/core/v1.js';
+import type { ContainerStatus, Pod } from 'kubernetes-types/core/v1.js';
+import { messageOf } from '../../src/base/message-of.js';
 
 /** The longest wait for anything. It has to include pulling the image and attaching a volume. */
 export const WAIT_SECONDS = 600;
@@ -70,21 +71,30 @@ export function isReady({ metadata, status }: Pod): boolean {
   return isServing && metadata?.deletionTimestamp === undefined;
 }
 
-export function restartsOf({ status }: Pod): number {
-  return status?.containerStatuses?.[0]?.restartCount ?? 0;
+/** A service mesh can add other containers. */
+function containerOf({ status }: Pod): ContainerStatus | undefined {
+  return status?.containerStatuses?.find(({ name }) => name === 'paxmesh');
+}
+
+export function restartsOf(pod: Pod): number {
+  return containerOf(pod)?.restartCount ?? 0;
 }
 
 /** Returns the seconds from the start of a pod's container until it was ready. Kubernetes only records whole seconds. */
-export function secondsToReady({ status }: Pod): number {
-  const startedAt = status?.containerStatuses?.[0]?.state?.running?.startedAt ?? '';
-  const readyAt = status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime ?? '';
+export function secondsToReady(pod: Pod): number {
+  const startedAt = containerOf(pod)?.state?.running?.startedAt ?? '';
+  const readyAt = pod.status?.conditions?.find(({ type }) => type === 'Ready')?.lastTransitionTime ?? '';
   return (Date.parse(readyAt) - Date.parse(startedAt)) / 1000;
 }
 
+/** Polls `holds`. An error only counts as a no, because an API server or a node can be briefly unavailable. */
 export async function waitUntil(what: string, holds: () => Promise<boolean>): Promise<void> {
   const deadline = performance.now() + WAIT_SECONDS * 1000;
-  while (!(await holds())) {
-    if (performance.now() > deadline) throw new Error(`waited ${WAIT_SECONDS} seconds until ${what}, and gave up`);
+  for (;;) {
+    const answer = await holds().catch(messageOf);
+    if (answer === true) return;
+    const reason = answer === false ? '' : `: ${answer}`;
+    if (performance.now() > deadline) throw new Error(`gave up waiting until ${what} after ${WAIT_SECONDS} s${reason}`);
     await pause(POLL_MS);
   }
 }

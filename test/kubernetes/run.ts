@@ -16,16 +16,16 @@ Installs deploy/kubernetes.yaml on a real cluster, and keeps five writers and a 
 pod, a lost volume, scaling, a bad deploy with its rollback, and a backup and restore. After each step, every acknowledged value is
 read through every pod. A run takes about ten minutes for each manifest.
 
-  --context NAME  a context of kubectl, whose cluster has a default storage class
+  --context NAME  a context of kubectl, whose cluster has a default storage class. It must be allowed to create namespaces, and
+                  to list nodes and storage classes.
   --image IMAGE   an image that was built from the Dockerfile, and that the cluster can pull
   --redis URLS    also tests deploy/kubernetes.pool.yaml, with these three addresses as its PAXMESH_STORE. The pods must be able
-                  to reach them. The test only touches its own keys.
+                  to reach them, and to run all commands. The test only touches its own keys.
 
-Each manifest gets a new namespace, which is deleted unless a step fails. The pods request less CPU, memory and disk space than in the
-manifests, and their anti-affinity is dropped when there are more of them than hosts.`;
+Each manifest gets a new namespace, which is deleted unless a step fails. Volumes stay if their storage class retains them. The pods
+request less CPU and memory than in the manifests, and their anti-affinity is dropped when there are more of them than hosts.`;
 
 const DEFAULT_CLASS = 'storageclass.kubernetes.io/is-default-class';
-const PROBLEMS_SHOWN = 10;
 
 const options = parseOptions(USAGE, {
   context: { type: 'string' },
@@ -35,8 +35,13 @@ const options = parseOptions(USAGE, {
 const context = options.context ?? fail('name a context of kubectl with --context; see --help');
 const image = options.image ?? fail('name the image to test with --image; see --help');
 const redisUrls = options.redis?.split(',').map((url) => url.trim());
-if (redisUrls !== undefined && (redisUrls.length !== 3 || !redisUrls.every((url) => URL.canParse(url))))
-  fail('--redis needs three URLs, separated by commas; to use a single Redis, list it three times');
+if (
+  redisUrls !== undefined &&
+  (redisUrls.length !== 3 || !redisUrls.every((url) => /^rediss?:/.test(url) && URL.canParse(url)))
+)
+  fail(
+    '--redis needs three redis:// or rediss:// URLs, separated by commas; to use a single Redis, list it three times',
+  );
 if (spawnSync('kubectl', ['version', '--client']).status !== 0) fail('kubectl is not installed');
 
 const classes = await new Namespace(context, 'default')
@@ -53,8 +58,12 @@ process.exitCode = hasPassed ? 0 : 1;
 async function test(plan: Plan, redis?: readonly string[]): Promise<boolean> {
   const namespace = new Namespace(context, `paxmesh-test-${randomBytes(3).toString('hex')}`);
   const installation = new Installation(namespace, plan, image);
-  const keys = redis === undefined ? '' : `, and delete the keys ${keysOf(installation)} from Redis`;
-  const explainCleanup = () => print(`To clean up, run ${namespace.command} delete namespace ${namespace.name}${keys}`);
+  const explainCleanup = () => {
+    print('To clean up, run these commands, and wait until the pods are gone before the second one:');
+    print(`  ${namespace.command} delete ${plan.workload}`);
+    print(`  ${namespace.command} delete namespace ${namespace.name}`);
+    if (redis !== undefined) print(`Then delete the keys ${keysOf(installation)} from Redis.`);
+  };
   const interrupt = () => {
     explainCleanup();
     process.exit(130);
@@ -69,7 +78,10 @@ async function test(plan: Plan, redis?: readonly string[]): Promise<boolean> {
     for (const step of [install, ...plan.steps]) await runStep(installation, step);
     // With running pods, Kubernetes would keep the namespace for half of their grace period.
     await installation.scale(0);
-    if (redis !== undefined) await installation.call('deleteKeys', keysOf(installation));
+    if (redis !== undefined) {
+      await installation.call('deleteKeys', keysOf(installation));
+      await installation.call('deleteFunctions', `paxmesh_${namespace.name.replaceAll('-', '_')}_NODE_*`);
+    }
     await namespace.run(`delete namespace ${namespace.name} --timeout ${WAIT_SECONDS}s`);
     return true;
   } catch (error) {
@@ -90,14 +102,10 @@ async function runStep(installation: Installation, step: Step): Promise<void> {
   await installation.settle();
   const seconds = Math.round((performance.now() - startedAt) / 1000);
   print(`    took ${seconds} s${remark === undefined ? '' : `, and ${remark}`}`);
-  const { compared, problems } = await installation.call('compare', await installation.urls());
+  await installation.call('untilAllWrite');
   const figures = await installation.call('takeFigures');
   print(`    ${describe(figures)}`);
-  assert.ok(
-    problems.length === 0,
-    [`${problems.length} values differ`, ...problems.slice(0, PROBLEMS_SHOWN)].join('\n'),
-  );
-  assert.ok(figures.acknowledged > 0, 'no write was acknowledged');
+  const compared = await installation.compare();
   assert.ok(!step.isSeamless || Object.keys(figures.failures).length === 0, 'this step must not fail any write');
   print(`    every pod has all ${compared} acknowledged values`);
 }
