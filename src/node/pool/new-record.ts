@@ -8,7 +8,7 @@ import { recordOf, sizeIn } from './pool-record.js';
 export interface NewRecordOptions {
   /** The Redis of each node that the command knows. */
   readonly stores: ReadonlyMap<NodeId, string>;
-  /** False if the store might be that of a named node, or only one of a pool. It then only gets a record if it has one. */
+  /** False if `stores` might be a standalone node, or only a part of a pool. A record is then only written where one exists. */
   readonly isWholePool: boolean;
 }
 
@@ -24,7 +24,7 @@ export async function checkPool(options: NewRecordOptions, mustBeEmpty: boolean)
         `node ${node} in Redis at ${redis.label} already has data; restore into empty Redis servers, or delete the keys ${redis.keyOf(node, '*')}`,
       );
     }
-    // The script fails on a server that takes no writes, although it changes nothing here.
+    // Detect a Redis that refuses writes. The script fails there, even though this call changes nothing.
     if (options.isWholePool) await redis.readAndUpdate(node, { record: null, changes: new Map(), served: '' });
   });
 }

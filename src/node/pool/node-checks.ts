@@ -26,7 +26,8 @@ export async function checkCluster({ record, nodes }: Pool, claimed: PoolNode, {
 export function reasonToStop({ record, size }: Pool, claimed: PoolNode, node: PaxosNode): string | null {
   if (record.isReplaced) return 'the pool has become another cluster';
   if (!claimed.isOwn) return claimed.failure ?? `this process has lost its claim on node ${node.id}`;
-  // After a restore, one node votes alone, so the other two Redis servers could hold a majority of another cluster.
+  // After a restore, one node is the only voter, and commits without its peers. It would not notice if the other two Redis
+  // servers were restored to another cluster, so it may only run while a majority of the records confirms its own.
   const votesAlone = size > 1 && record.text !== null && votersOf(node.main.tracker.current).length === 1;
   if (votesAlone && !record.isConfirmed) return `node ${node.id} votes alone, and no other Redis confirms its cluster`;
   return node.fenced?.message ?? null;

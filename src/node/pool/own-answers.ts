@@ -39,7 +39,7 @@ export class OwnAnswers {
     this.#app = app;
     app.register(async (scope) => {
       await allowOrigins(scope, origins);
-      // Before the body is read, which may have gone to another process.
+      // Refuse before Fastify reads the body, because the body might already have been piped to another process.
       scope.addHook('onRequest', ({ raw }, reply, done) => {
         const refusal = this.#refusals.get(raw);
         if (refusal === undefined) done();
@@ -83,7 +83,7 @@ export class OwnAnswers {
   has(path: string | null, raw: IncomingMessage): boolean {
     if (path === '/livez' || path === '/readyz') return true;
     if (path !== REPORT_PATH && path !== REQUIREMENTS_PATH) return false;
-    // The requests of clients arrive on the same connections when they are passed on.
+    // Clients' proxied requests also arrive on authenticated connections, and must not reach these internal paths.
     return this.isProved(raw.socket) && !wasPassedOn(raw);
   }
 

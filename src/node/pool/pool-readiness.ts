@@ -1,5 +1,5 @@
-// Whether a process of a pool is ready. A platform stops an old process for each new one that is, so it takes more to become ready
-// than to stay so.
+// Decides whether a process of a pool is ready. In a rolling deploy, the platform stops an old process as soon as a new one is
+// ready, so the conditions for first becoming ready are stricter than those for staying ready.
 import type { FastifyInstance } from 'fastify';
 import { PASSING } from '../../../plugins/readiness.js';
 import type { ReadyCheck } from '../../engine/views.js';
@@ -22,7 +22,7 @@ export interface Running {
 export class PoolReadiness {
   /** Set once this process has been ready. */
   hasServed = false;
-  /** Set from when a node has failed to start in this process until one is ready in it. */
+  /** Set when a node fails to start in this process. Cleared when a node is ready here, or when the faulty store was replaced. */
   startFailure: ReadyCheck | null = null;
   readonly #pool: Pool;
   readonly #preflight: Preflight;
@@ -42,7 +42,9 @@ export class PoolReadiness {
       this.hasServed ? null : this.#preflight.failed,
     ].flatMap((check) => (check?.ok === false ? [check] : []));
     const checks = [...own, ...pool.nodes.map(({ check }) => check), ...(running.app?.readiness.check().checks ?? [])];
-    const failed = own[0] ?? (this.hasServed ? this.#outage(running, checks) : this.#awaited(running, checks));
+    const failed =
+      own[0] ??
+      (this.hasServed ? this.#blockerWhileServing(running, checks) : this.#blockerBeforeServing(running, checks));
     this.hasServed ||= failed === undefined;
     return {
       checks: failed === undefined || checks.some(({ name }) => name === failed.name) ? checks : [failed, ...checks],
@@ -51,12 +53,13 @@ export class PoolReadiness {
   }
 
   /** Returns what keeps this process from becoming ready for the first time. */
-  #awaited({ app, isOwnReady }: Running, checks: readonly ReadyCheck[]): ReadyCheck | undefined {
+  #blockerBeforeServing({ app, isOwnReady }: Running, checks: readonly ReadyCheck[]): ReadyCheck | undefined {
     const pool = this.#pool;
     if (isOwnReady) return undefined;
     if (pool.upstream('ready') === null) return causeIn(checks) ?? STARTING;
     if (pool.own !== null) return app?.readiness.check().failed ?? STARTING;
-    // Until the node runs in its next process, it isn't known whether the new settings work.
+    // A spare stays unready during a handover, because until the new holder is ready, the new release might still turn out to be
+    // broken, and the platform must not stop another old process.
     const changing = pool.nodes.find(
       (node) => node.isChangingHands || (node.obstacle === null && node.holder?.handover !== 'none'),
     );
@@ -64,8 +67,11 @@ export class PoolReadiness {
     return changing.check.ok ? { ...STARTING, detail: `node ${changing.id} is changing hands` } : changing.check;
   }
 
-  /** As a node does, a process stays ready while it only waits for others. Otherwise, a short gap would become a full outage. */
-  #outage({ app, isOwnReady }: Running, checks: readonly ReadyCheck[]): ReadyCheck | undefined {
+  /**
+   * Returns what makes a process unready after it has been ready. It stays ready while it only waits for other nodes, because a
+   * short gap would otherwise take every process out of the load balancer.
+   */
+  #blockerWhileServing({ app, isOwnReady }: Running, checks: readonly ReadyCheck[]): ReadyCheck | undefined {
     const pool = this.#pool;
     if (isOwnReady || pool.upstream('ready') !== null) return undefined;
     // Waiting doesn't help if the stores are lost, and clients are better off elsewhere if only this process is cut off.
@@ -75,12 +81,12 @@ export class PoolReadiness {
   }
 }
 
-/** Returns the first failure that doesn't pass when other nodes are back. */
+/** Returns the first failed check that won't clear just because other nodes come back. */
 export function firstLasting(checks: readonly ReadyCheck[]): ReadyCheck | undefined {
   return checks.find(({ ok, code }) => !ok && !PASSING.includes(code));
 }
 
-/** Returns the failure that explains most. A node that is catching up usually waits for something else. */
+/** Returns the failed check that is most likely the root cause. `catching-up` comes last, because it's usually a symptom. */
 export function causeIn(checks: readonly ReadyCheck[]): ReadyCheck | undefined {
   const failed = checks.filter(({ ok }) => !ok);
   return firstLasting(failed) ?? failed.find(({ code }) => code !== 'catching-up') ?? failed[0];

@@ -26,7 +26,7 @@ export class PoolRecord {
   text: string | null = null;
   gid: string | null = null;
   readonly #nodes: readonly PoolNode[];
-  #hasSeenOne = false;
+  #hasSeenRecord = false;
   /** Set when every Redis was searched, and none has a store in an unexpected location. */
   #hasSearched = false;
   #searchAt = 0;
@@ -37,24 +37,28 @@ export class PoolRecord {
 
   /** Whether a majority can be read now, and has the adopted record. */
   get isConfirmed(): boolean {
-    return this.text !== null && this.#ofMajority === this.text;
+    return this.text !== null && this.#majorityRecord === this.text;
   }
 
   /** Whether a majority has the record of another cluster now, as after a restore. */
   get isReplaced(): boolean {
-    return this.text !== null && (this.#ofMajority ?? this.text) !== this.text;
+    return this.text !== null && (this.#majorityRecord ?? this.text) !== this.text;
   }
 
+  /**
+   * Whether this process may help to found a new cluster: every Redis is readable and was searched, and none has shown a record.
+   */
   get mayFound(): boolean {
-    return this.#hasSearched && !this.#hasSeenOne && this.#nodes.every(({ keys }) => keys?.record === null);
+    return this.#hasSearched && !this.#hasSeenRecord && this.#nodes.every(({ keys }) => keys?.record === null);
   }
 
-  /** Says why this process has no cluster to serve, unless the checks of the nodes do. */
+  /** The failed readiness check if the records conflict, or were replaced or deleted. Otherwise null. */
   get failed(): ReadyCheck | null {
     const failed = (detail: string): ReadyCheck => ({ name: 'pool/cluster', ok: false, code: 'halted', detail });
-    const isOpen = this.text === null && this.#ofMajority === null && this.#nodes.every(({ keys }) => keys !== null);
+    const isOpen =
+      this.text === null && this.#majorityRecord === null && this.#nodes.every(({ keys }) => keys !== null);
     const found = this.#records;
-    if (this.isReplaced || (isOpen && this.#hasSeenOne && found.length === 0))
+    if (this.isReplaced || (isOpen && this.#hasSeenRecord && found.length === 0))
       return failed(
         'Redis no longer has the cluster that this process has seen; if you intended that, restart the process',
       );
@@ -66,13 +70,13 @@ export class PoolRecord {
   }
 
   /**
-   * Must be called regularly, until a record is adopted. `ownGid`: the cluster of this process's node, which is recorded if no
-   * other one is. Throws WrongSettings.
+   * Adopts the record of a majority, or tries to establish one. Must be called regularly until a record is adopted. `ownGid` is
+   * the cluster id of this process's node, which is proposed if this process has never seen a record. Throws WrongSettings.
    */
   async settle(ownGid: string | null = null): Promise<void> {
     if (this.text !== null || this.#adopt()) return;
     const found = this.#records;
-    const own = ownGid === null || this.#hasSeenOne ? undefined : recordOf(ownGid, this.#nodes.length);
+    const own = ownGid === null || this.#hasSeenRecord ? undefined : recordOf(ownGid, this.#nodes.length);
     const candidate = found.length === 1 ? found[0] : own;
     if ((this.#hasSearched && candidate === undefined) || performance.now() < this.#searchAt) return;
     this.#hasSearched = await this.#search();
@@ -90,15 +94,18 @@ export class PoolRecord {
     return this.#nodes.flatMap(({ keys }) => keys?.record ?? []);
   }
 
-  get #ofMajority(): string | null {
+  get #majorityRecord(): string | null {
     const records = this.#records;
     return records.find((one) => 2 * records.filter((other) => other === one).length > this.#nodes.length) ?? null;
   }
 
-  /** Returns whether a majority has a record. One Redis that disagrees with the others must not keep processes from starting. */
+  /**
+   * Adopts the majority's record, and returns whether there is one. With a majority, only its members are checked against the
+   * settings, so that one Redis that disagrees can't keep processes from starting. Throws WrongSettings.
+   */
   #adopt(): boolean {
-    const record = this.#ofMajority;
-    this.#hasSeenOne ||= this.#records.length > 0;
+    const record = this.#majorityRecord;
+    this.#hasSeenRecord ||= this.#records.length > 0;
     this.#checkSize(record === null ? this.#records : [record]);
     const deciding = this.#nodes.filter(({ keys }) => record === null || keys?.record === record);
     const refusals = deciding.flatMap(({ otherIdentity }) => otherIdentity ?? []);
@@ -135,21 +142,25 @@ export class PoolRecord {
     return (await Promise.all(searches)).every(Boolean);
   }
 
-  /** A pool that overlooked a store would begin an empty cluster beside it. */
+  /**
+   * Throws WrongSettings if this Redis has a store that the settings don't expect there, as when the addresses were reordered.
+   * The pool would otherwise found an empty cluster next to the real data.
+   */
   async #searchIn({ redis }: PoolNode): Promise<void> {
     for (const id of new Set([...POOL_NODES, ...(await redis.registeredNodes())])) {
       const record = await redis.readRecord(id);
       if (record === null && !(await redis.hasCluster(id))) continue;
       const node = this.#nodes.find((each) => each.id === id);
       if (node === undefined) {
-        if (this.#hasSeenOne) continue;
+        if (this.#hasSeenRecord) continue;
         if (record !== null) this.#checkSize([record]);
         throw new WrongSettings(
           `Redis at ${redis.label} has the store of node ${id}, which is not a node of this pool; to keep its data, ${MOVE_DATA}, ` +
             'or to begin an empty cluster beside it, add ?name= to each address in PAXMESH_STORE',
         );
       }
-      // This is read last, because the store may be new, and both addresses may lead to the same Redis.
+      // The store is in the right place if the node's own Redis has it too. Read that again instead of using `keys`, because both
+      // addresses might lead to the same Redis, where the store might have been created since the last poll.
       if (node.keys === null || (await node.redis.readRecord(id)) !== null || (await node.redis.hasCluster(id)))
         continue;
       throw new WrongSettings(

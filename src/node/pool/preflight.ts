@@ -1,4 +1,5 @@
-// Before a process is first ready, it checks whether it could run the nodes, because a platform then stops a process that does.
+// Checks whether a new process could take over the running nodes. This must be known before the process first reports ready,
+// because the platform then stops an old process that has a node.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeId } from '../../core/ids.js';
 import { type ErrorCode, StoreUnusable } from '../../engine/errors.js';
@@ -16,7 +17,7 @@ import { CertificateRefused, PROBE_MS, Upstream } from './upstream.js';
 export const REQUIREMENTS_PATH = '/pool/requirements';
 const REPEAT_MS = 500;
 const MEGABYTE = 1024 * 1024;
-/** Machines of the same size differ a little in their memory. */
+/** A memory limit of at least this fraction of another counts as equal, because hosts of the same size differ a little. */
 const SAME_MEMORY = 0.95;
 const BUILD: Build = { version: VERSION, ...PROTOCOLS };
 
@@ -113,11 +114,14 @@ export class Preflight {
     );
     this.#requirements = requirements;
     this.misfit =
-      this.#requirements.map((each) => unmet(each, this.#abilities) ?? this.#otherStore(each)).find(Boolean) ?? null;
+      this.#requirements.map((each) => unmet(each, this.#abilities) ?? this.#storeMismatch(each)).find(Boolean) ?? null;
   }
 
-  /** Two processes would run a node that looks free to this one, but that the others find in another Redis. */
-  #otherStore({ stores }: Requirements): Problem | null {
+  /**
+   * Detects a node that is running from another store than the one that this process sees. The node would look free here, so two
+   * processes would run it, each from its own Redis.
+   */
+  #storeMismatch({ stores }: Requirements): Problem | null {
     const node = this.#pool.nodes.find(({ id, failure, keys }) =>
       stores.some(
         (store) => store.id === id && failure === null && (store.generation !== keys?.generation || keys.hasLostWrites),
@@ -148,7 +152,8 @@ async function connectionProblem(pool: Pool, { hasCertificate, ...address }: Ask
   const upstream = new Upstream(address, pool);
   await upstream.probe();
   upstream.close();
-  // A single node has no peers, but after a rollback, the next process must accept the certificate.
+  // In a pool of one node, processes needn't reach each other (see Pool.isCutOff), so only a refused certificate counts: after a
+  // rollback, the next process would have to accept it.
   if (pool.size === 1 && !(upstream.failure instanceof CertificateRefused)) return null;
   if (upstream.failure !== null) return upstream.problem;
   return hasCertificate
@@ -163,7 +168,7 @@ export function unmet(required: Requirements, own: Abilities): Problem | null {
   if (misfit !== null) return ['halted', misfit];
   if (unreachable !== null) return ['no-quorum', `node ${node} reports that this process ${unreachable}`];
   for (const group of groups) {
-    const lacking = lackingFor(group, own);
+    const lacking = missingMachineIn(group, own);
     if (lacking !== null) return ['halted', `group ${group.name} ${lacking}`];
   }
   // A full state must not stop a deploy that leaves the limit as it is.
@@ -173,7 +178,7 @@ export function unmet(required: Requirements, own: Abilities): Problem | null {
   return ['state-full', `the state uses ${needed} MB, but this process only has room for ${most} MB; ${advice}`];
 }
 
-function lackingFor({ name, machines }: Requirements['groups'][number], own: Abilities): string | null {
+function missingMachineIn({ name, machines }: Requirements['groups'][number], own: Abilities): string | null {
   try {
     const versions = own.machines?.versionsIn?.(name);
     for (const [machine, used] of machines) {

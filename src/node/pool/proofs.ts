@@ -34,7 +34,10 @@ export class Proofs {
     );
   }
 
-  /** As in the mesh, the side that connects proves first, so that clients get nothing against which they could try secrets. */
+  /**
+   * As in the mesh, the connecting side proves the secret first, so that an arbitrary client gets no HMAC to guess secrets
+   * against.
+   */
   challenge({ process, url }: ProcessAddress): Challenge {
     const nonce = randomUUID();
     return {
