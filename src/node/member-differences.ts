@@ -26,8 +26,9 @@ export function memberDifferences({ node, urlAdvertised, members }: Settings, kn
 }
 
 /**
- * Returns whether this node is at another address than before, and certainly not a copy: it is the only member, or has the
- * address of another one after a common restart. It then changes its address itself.
+ * Returns whether this node's address has changed, and the node can safely update the membership itself. It must not be a copy of
+ * a node that still runs at the old address. That's assumed if it's the only member, or if it has another member's address, as
+ * when all nodes restart and swap addresses.
  */
 export function hasMoved({ node, urlAdvertised }: Settings, { gid, members }: MembersView): boolean {
   const member = members.find(({ id }) => id === node);

@@ -1,5 +1,5 @@
-// The memory that this process may use, and what is in use. Garbage must never refuse a write, so only what is left after a full
-// collection counts.
+// Measures this process's memory limit and usage. Usage is only sampled after a full garbage collection, so that uncollected
+// garbage never causes a write to be refused.
 import { totalmem } from 'node:os';
 import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm';
 import type { Memory } from '../engine/loop/memory-budget.js';
 
 const MEGABYTE = 1024 * 1024;
-/** Part of the limit of the heap. It holds only what is new. */
+/** V8's young generation. It counts toward the heap limit, but can't hold long-lived state. */
 const YOUNG_BYTES = 48 * MEGABYTE;
 /** What a process needs besides its objects and buffers: its program, its stacks, and the young part of the heap. */
 const PROGRAM_BYTES = 64 * MEGABYTE;
@@ -15,7 +15,7 @@ const PROGRAM_BYTES = 64 * MEGABYTE;
 const OWN_BYTES = 48 * MEGABYTE;
 const OWN_SHARE = 1 / 8;
 
-/** A collection stops the process, so the next one that is asked for waits this many times as long as the last one took. */
+/** A full collection pauses the process, so a forced one waits this many times as long as the last collection took. */
 const REST_FACTOR = 100;
 const REST_MS_MIN = 10_000;
 
@@ -45,7 +45,7 @@ export class ProcessMemory implements Memory {
     this.#listeners.push(listener);
   }
 
-  /** Without new garbage, Node.js itself may not collect it for hours. */
+  /** Schedules a full collection, because an idle process might not run one for hours. */
   measure(): void {
     this.#collection ??= setTimeout(collectGarbage, this.#restMs).unref();
   }

@@ -53,7 +53,10 @@ export default fp<MeshPluginOptions>(
   { name: 'mesh', dependencies: ['websocket'] },
 );
 
-/** True also where none is asked for. A resumed session counts as authorized even if it never had a certificate. */
+/**
+ * Returns whether the peer presented a valid client certificate, or the server doesn't ask for one. `authorized` alone isn't
+ * enough, because a resumed TLS session counts as authorized even if it never had a certificate.
+ */
 export function presentedCertificate(socket: Socket): boolean {
   if (!(socket instanceof TLSSocket)) return true;
   if (!socket.authorized) return !socket.authorizationError;
