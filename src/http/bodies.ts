@@ -38,7 +38,7 @@ const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+\s*(?:;|$)/;
 
 export function receiveBodies(app: FastifyInstance): void {
   app.removeAllContentTypeParsers();
-  // Fastify remembers the parser of a type that is named here, and looks for the general one at every request.
+  // Name the common types as well as `*`, because Fastify only caches the parser lookup for named types.
   app.addContentTypeParser([JSON_TYPE, LINES_TYPE, '*'], { parseAs: 'buffer' }, (request, body, done) => {
     const { receive = smallJson } = request.routeOptions.config;
     try {
@@ -126,7 +126,7 @@ function boundBodies(app: FastifyInstance): void {
   app.addHook('onSend', ({ method }, reply, payload, done) => {
     const length = typeof payload === 'string' || payload instanceof Uint8Array ? payload.length : 0;
     if (length < COUNTED_BYTES_MIN) return done();
-    // The answer to a change says what was done, so it is never refused.
+    // Only the response to a GET can be refused. A write has already happened, and its client must learn the result.
     if (method === 'GET' && !counterOf(reply)(length)) return done(isFull());
     app.node.budget.spend(length / CHARACTERS_PER_MICRO);
     done(null, typeof payload === 'string' ? joined([payload], app.node.budget) : payload);
@@ -200,7 +200,7 @@ async function* piecesOf(texts: readonly string[], budget: WorkBudget): AsyncGen
       while (budget.isOver) await budget.next();
       budget.spend(Math.min(text.length, PIECE_CHARACTERS) / CHARACTERS_PER_MICRO);
       const end = at + PIECE_CHARACTERS;
-      // A character of two units stays whole.
+      // Don't split a surrogate pair.
       const isCut = (text.charCodeAt(end - 1) & 0xfc00) === 0xd800;
       yield text.slice(at, isCut ? end + 1 : end);
       at = isCut ? end + 1 : end;

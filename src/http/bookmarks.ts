@@ -1,5 +1,5 @@
-// A bookmark tells a reader that it has missed nothing, so only a node that learns of commits sends one. Every kind of feed gets its
-// bookmarks here, and ends here if that node stays cut off.
+// A bookmark tells a reader that it has missed nothing, so a node that is cut off from new commits must not send one. All feeds
+// and watches get their bookmarks from this class, which also ends them if the node stays cut off.
 import { performance } from 'node:perf_hooks';
 import type { InstanceId } from '../core/ids.js';
 import type { GroupApi } from '../engine/api.js';
@@ -25,7 +25,9 @@ export class Bookmarks {
     this.#through = instance;
   }
 
-  /** The same, and returns a bookmark with these properties and this event id, unless this node might be out of date. */
+  /**
+   * Like `reached`, but also returns a bookmark with these properties and this event id, unless this node might be out of date.
+   */
   at(instance: InstanceId, properties: object, id: string | number): readonly Frame[] {
     this.reached(instance);
     if (this.group.machines.isolation() !== null) return [];

@@ -12,8 +12,8 @@ export function isAnswering(socket: HttpSocket): boolean {
 }
 
 /**
- * If a request arrives before earlier ones were answered, node:http does not report that its client has left. This does,
- * with the event `close` of the response.
+ * Makes the response emit `close` when the client disconnects. node:http doesn't do that for a pipelined request that is still
+ * queued behind earlier ones.
  */
 export function watchClient({ socket }: IncomingMessage, response: ServerResponse): void {
   if (response.socket !== null) return;

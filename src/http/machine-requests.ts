@@ -10,7 +10,7 @@ import { commandIn, proposeOptions } from './schemas/proposal.js';
 
 const LONG_BYTES = 1024 * 1024;
 
-/** What is not in the request. */
+/** Options that the route supplies, in addition to those in the request. */
 type ProposeMore = Pick<ProposeOptions, 'waitMs'> & Pick<NewCommand, 'idempotencyKey' | 'digest'>;
 
 /** Proposes the command of a request, with its deadline and its idempotency key. */
@@ -34,8 +34,8 @@ export async function proposeTo(
 }
 
 /**
- * The same for a command that `compute` makes from the current state. A repeat gets the first answer, even if it would compute another
- * command now, or fail to.
+ * Like `proposeTo`, for a command that `compute` derives from the current state. A retry with the same idempotency key gets the
+ * first answer, even if `compute` would now return another command or fail.
  */
 export function proposeComputed(
   machine: string,
@@ -78,7 +78,7 @@ export async function ask(
   return answer;
 }
 
-/** The same for one thing. Throws key-not-found with this detail when there is none. */
+/** Like `ask`, for a single item. Throws key-not-found with this detail if it doesn't exist. */
 export async function find(
   machine: string,
   query: unknown,

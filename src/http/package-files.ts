@@ -1,6 +1,6 @@
 // The files of this package that nodes serve or start. An app that was bundled into one file has only the code.
 
-/** A bundle in the format of CommonJS has no address either. */
+/** Undefined if the app was bundled as CommonJS, which has no `import.meta.url`. */
 const address: string | undefined = import.meta.url;
 
 /** This module is in dist/src/http, or in one of the chunks that scripts/bundle.mjs writes. */

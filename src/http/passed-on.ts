@@ -6,23 +6,23 @@ import { withoutSelfFlag } from '../engine/fleet/group-hosts.js';
 import type { MasterView } from '../engine/views.js';
 import type { TokenRole } from './access.js';
 
-/** What the other node says about a request. It isn't in a header, so no client can forge it. */
+/** What the forwarding node says about a request. It isn't in a header, so no client can forge it. */
 export interface PassedOn {
   /**
-   * The caller, if only that node might know its token. Null for tokens in `main`, which this node checks again, so that it
-   * ends their feeds when they're removed.
+   * The caller, if its token might only be known to the forwarding node. Null for a token that is stored in `main`: this node
+   * checks those itself, so that it can end a token's feeds when the token is removed.
    */
   readonly caller: { readonly name: string | undefined; readonly role: TokenRole } | null;
-  /** What that node has applied in `main`. */
+  /** The last instance of `main` that the forwarding node has applied. */
   readonly applied: number;
   /** How many nodes have passed it on. */
   readonly hops: number;
-  /** Those of them that can die without the caller, which excludes a node that is embedded in the caller's process. */
+  /** The forwarding nodes that can crash while the caller lives on. That excludes a node embedded in the caller's process. */
   readonly relays: readonly NodeId[];
   readonly mayWrite: boolean;
 }
 
-/** By the connection of the request. */
+/** Keyed by the request's socket. */
 export const passedOn = new WeakMap<object, PassedOn>();
 
 /** Counts how often the processes of a pool have passed a request on. */
@@ -33,7 +33,7 @@ export function wasPassedOn({ socket, headers }: IncomingMessage): boolean {
   return passedOn.has(socket) || headers[HOPS_HEADER] !== undefined;
 }
 
-/** Returns the master as the node sees it that the client has asked. */
+/** Returns the master view for this request. If another node passed the request on, `self` would describe the wrong node. */
 export function masterFor({ raw }: FastifyRequest, master: MasterView): MasterView {
   return passedOn.has(raw.socket) ? withoutSelfFlag(master) : master;
 }

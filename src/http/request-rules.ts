@@ -50,7 +50,7 @@ export const EXCEPTIONS: Readonly<Record<'key' | 'deadline', Readonly<Record<str
 
 /** How long a request has been in other nodes or processes. A client that sends it only shortens its own deadline. */
 const ELAPSED_HEADER = 'paxmesh-elapsed-ms';
-/** Each step knows the deadline and has a better explanation, so it gets this long to report its own timeout. */
+/** Extra time before the generic timeout error, so that the step that overran can report its own, more specific one. */
 const GRACE_MS = 200;
 /** Parameters that can differ between the attempts of a request. */
 const PER_ATTEMPT: ReadonlySet<string> = new Set(['timeoutMs', 'waitMs', 'route', 'gid']);
@@ -140,7 +140,7 @@ class RequestKey implements Idempotency {
     this.#reply = reply;
   }
 
-  /** It's made from what the router has parsed, so the spelling of the address doesn't matter. Most writes never need it. */
+  /** A digest of the parsed request, so that different spellings of a URL match. It's lazy, because most writes never need it. */
   get digest(): number {
     const { params, query, body, raw } = this.#request;
     const asked = Object.entries(query as object).filter(([name]) => !PER_ATTEMPT.has(name));
