@@ -1,7 +1,8 @@
-// Runs a node on the server of an app that is made with Express, NestJS, Next.js or node:http.
+// Embeds a node in an app that uses Express, NestJS, Next.js or plain node:http. The node shares the app's HTTP server, and
+// `server.close` is replaced so that it also stops the node. Fastify apps use fastify-plugin.ts instead.
 import { Server } from 'node:net';
 import { ConfigError } from '../node/config/parsers.js';
-import { AppServer, checkServer, type WebServer } from './app-server.js';
+import { AppServer, refuseSecondNode, type WebServer } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { createLog } from './log.js';
 import { NodeEdge } from './node-edge.js';
@@ -10,26 +11,26 @@ import { Runtime } from './runtime.js';
 import { closeAtSignal } from './signals.js';
 
 export interface AttachedNode extends EmbeddedNode {
-  /**
-   * Makes load balancers leave, waits for running requests, and then stops the node and the server. `server.close()`
-   * does the same.
-   */
+  /** Fails `/readyz`, waits for running requests, and then stops the node and the server. `server.close()` does the same. */
   close(): Promise<void>;
 }
 
 const NO_SERVER = 'attach needs the server of node:http or node:https';
-/** A slow disk should not delay `listen`, because the other nodes wait for this one. */
+/**
+ * How long `attach` waits for the store to load, which then continues in the background. Apps usually call `listen` after
+ * `attach`, and peers can't connect until then.
+ */
 const START_MS_MAX = 5000;
-/** pm2 kills a process 1.6 seconds after the signal. */
+/** The default for `drainMs`. It's shorter under pm2, which sets `pm_id` and kills a process 1.6 seconds after the signal. */
 const DRAIN_MS = process.env['pm_id'] === undefined ? undefined : 1000;
 
 /**
- * Runs a node on this server, before or after it listens. Without options, it is a cluster of one, with its data in the
- * folder `.paxmesh`. Throws ConfigError, and StoreUnusable.
+ * Runs a node on this server, before or after it listens. Without options, it's a single-node cluster with its data in
+ * `.paxmesh`. Throws ConfigError for invalid options, and StoreUnusable if the store can't be used.
  */
 export async function attach(server: WebServer, options: PaxmeshOptions = {}): Promise<AttachedNode> {
-  mustBeServer(server);
-  checkServer(server);
+  requireHttpServer(server);
+  refuseSecondNode(server);
   const { http = options.tokens !== undefined || options.dashboard === true } = options;
   const prefix = checkedPrefix(options.prefix ?? '/paxmesh');
   const runtime = new Runtime({ drainMs: DRAIN_MS, ...options, http }, server, createLog(), prefix);
@@ -41,7 +42,7 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
   const close = (): Promise<void> => {
     closed ??= (async () => {
       await appServer.end();
-      // What the app writes when a client has left still reaches the cluster.
+      // Close the app's WebSockets before the node, so that their `close` handlers can still write to the cluster.
       appServer.endUpgraded();
       try {
         await runtime.close();
@@ -70,7 +71,8 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
   return Object.assign(new EmbeddedNode(runtime), { close });
 }
 
-function mustBeServer(server: unknown): void {
+/** Throws a ConfigError that shows the right call if the caller passed a framework's app instead of its HTTP server. */
+function requireHttpServer(server: unknown): void {
   if (server instanceof Server) return;
   const { getHttpServer, addHook } = (server ?? {}) as { getHttpServer?: unknown; addHook?: unknown };
   if (typeof getHttpServer === 'function') throw new ConfigError(`${NO_SERVER}: attach(app.getHttpServer(), …)`);

@@ -2,7 +2,7 @@
 import type { FastifyPluginAsync } from 'fastify';
 import fp from 'fastify-plugin';
 import { ConfigError } from '../node/config/parsers.js';
-import { AppServer, checkServer } from './app-server.js';
+import { AppServer, refuseSecondNode } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { createLog } from './log.js';
 import { mount } from './mount.js';
@@ -19,7 +19,7 @@ declare module 'fastify' {
 const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   if (typeof app?.decorate !== 'function')
     throw new ConfigError('paxmesh is a plugin for Fastify; in other apps, call attach(server, options)');
-  checkServer(app.server);
+  refuseSecondNode(app.server);
   const prefix = app.prefix + checkedPrefix(options.prefix ?? '');
   // The logger of `Fastify()` writes nothing, and an operator must see what is wrong.
   const log = app.log.level === undefined ? createLog() : app.log;
@@ -38,7 +38,7 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
       await server.end();
       await runtime.close();
     });
-    // Fastify ends a start whose hooks take longer.
+    // Wait for only half of `pluginTimeout`, because Fastify fails the start if a hook exceeds it.
     return runtime.start((app.initialConfig.pluginTimeout ?? 0) / 2);
   });
 };

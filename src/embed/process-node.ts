@@ -1,4 +1,5 @@
-// The only node of this process, for `cluster`, which an app can use before there is one.
+// Tracks the embedded nodes of this process, so that the exported `cluster` client (process-client.ts) can find its node. An app
+// can call `cluster` before it has started a node, in which case the call waits here.
 import type { InProcessClients } from './in-process.js';
 
 interface ProcessNode {
@@ -13,7 +14,7 @@ const nodes = new Set<ProcessNode>();
 const waiting = new Set<() => void>();
 let warning: NodeJS.Timeout | undefined;
 
-/** Called when the app gets a node. */
+/** Registers a node until it shuts down, and wakes the calls that are waiting for one. */
 export function joinProcess(node: ProcessNode): void {
   // An app can stop before its node has started.
   if (node.closing.aborted) return;
@@ -25,7 +26,7 @@ export function joinProcess(node: ProcessNode): void {
   waiting.clear();
 }
 
-/** Resolves with the clients of the node, as soon as there is one. */
+/** Resolves with the node's clients, as soon as there is a node. Rejects with a TypeError if the process has several. */
 export async function clientsOfNode(): Promise<InProcessClients> {
   for (;;) {
     const [node, other] = nodes;
@@ -33,13 +34,13 @@ export async function clientsOfNode(): Promise<InProcessClients> {
       throw new TypeError('this process has several nodes, so use the functions of one of them, such as node.kv');
     }
     if (node !== undefined) return node.clients;
-    expectNode();
+    scheduleWarning();
     await new Promise<void>((resolve) => waiting.add(resolve));
   }
 }
 
-/** Without the warning, the app would seem to hang. */
-function expectNode(): void {
+/** Logs a warning if no node starts soon, because an app that forgot `attach` would seem to hang. */
+function scheduleWarning(): void {
   // biome-ignore lint/suspicious/noConsole: there is no other log without a node.
   const warn = () => console.warn('this app waits for a node; start one with attach(server)');
   warning ??= setTimeout(warn, WARNING_MS);

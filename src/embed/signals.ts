@@ -35,7 +35,7 @@ function notice(): void {
 /** Returns a function that cancels this. */
 export function closeAtSignal(close: Close): () => void {
   ignoreSignals();
-  // First, because listeners that are called once are gone afterwards.
+  // Prepend the listener, so that `end` can still count the app's `once` listeners, which are removed when they run.
   if (open.size === 0) for (const signal of SIGNALS) process.prependListener(signal, end);
   open.add(close);
   return () => {
@@ -50,7 +50,8 @@ async function end(signal: NodeJS.Signals): Promise<void> {
   // Some libraries end the process only if there are no other listeners.
   stopListening();
   if (!isOurs) return;
-  // Another signal ends the process immediately, unless npm has passed on the one that this process has also got itself.
+  // Ignore signals for a moment, because under npm, one Ctrl-C arrives twice: from the terminal, and forwarded by npm. After
+  // that, a second signal ends the process immediately.
   for (const each of SIGNALS) process.on(each, ignore);
   setTimeout(() => {
     for (const each of SIGNALS) process.off(each, ignore);
