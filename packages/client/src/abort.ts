@@ -43,7 +43,7 @@ let unused: FinalizationRegistry<() => void> | undefined;
  * request.
  */
 export function closeWith(signal: AbortSignal, client: Closable): void {
-  // Workers with an older compatibility date cannot detect that a client is unused.
+  // Cloudflare Workers with an older compatibility date have no WeakRef, so there the signal keeps the client alive.
   if (typeof WeakRef === 'undefined') return void onAbort(signal, () => void client.close());
   const used = new WeakRef(client);
   const forget = onAbort(signal, () => void used.deref()?.close());

@@ -18,10 +18,13 @@ export interface Terms {
   readonly lendMs: number;
 }
 
-/** How long the answer can take after the wait. */
+/** Time allowed for the response, on top of the long poll (WAIT_MS). */
 const ANSWER_MS = 2000;
-/** After this many batches in a row were lent but never arrived, a proxy probably buffers responses until they end. */
-const UNSEEN_MAX = 2;
+/**
+ * If this many batches in a row were lent but never arrived, a proxy probably buffers responses until they end. From then on,
+ * batches are requested as ordinary responses instead of streams.
+ */
+const UNDELIVERED_MAX = 2;
 
 export class Borrower {
   readonly #requests: ConsumerRequests;
@@ -31,9 +34,9 @@ export class Borrower {
   readonly #retries: Retries;
   readonly #worker = processName();
   readonly #creation: ConsumerCreation;
-  #unseen = 0;
+  #undelivered = 0;
   /** Whether the last request got a batch, so that there are probably more. */
-  #isBusy = false;
+  #hasBacklog = false;
 
   /** `stop` ends all waits, but not the loans. */
   constructor(requests: ConsumerRequests, name: string, wanted: NewConsumer, stop: AbortSignal) {
@@ -78,20 +81,21 @@ export class Borrower {
   async #borrow(terms: Terms): Promise<Loan | null> {
     if (this.#stop.aborted) return null;
     const loan = new Loan(this.#requests, this.#name);
-    // The node might be sending a batch right now, and would take a hang-up for a crash.
+    // On a stop, return the loan explicitly. The node might be sending a batch right now, and would count a closed connection as
+    // a crash.
     const forget = onAbort(this.#stop, () => void loan.giveBack());
     try {
       const json = await this.#request(loan, terms);
       if (!loan.begin(json)) return null;
-      this.#isBusy = true;
-      if (this.#unseen < UNSEEN_MAX) this.#unseen = 0;
+      this.#hasBacklog = true;
+      if (this.#undelivered < UNDELIVERED_MAX) this.#undelivered = 0;
       if (!this.#stop.aborted) return loan;
       await loan.giveBack();
       return null;
     } catch (error) {
       if (!isPaxmeshError(error) || error.outcome !== 'unknown') throw error;
       const returned = loan.giveBack().then((wasLent) => {
-        if (wasLent && 'silentMs' in error.details) this.#unseen++;
+        if (wasLent && 'silentMs' in error.details) this.#undelivered++;
       });
       if (this.#stop.aborted) await returned;
       throw error;
@@ -103,10 +107,11 @@ export class Borrower {
   /** Returns the answer as JSON. The response stays open during the loan, so that the node notices immediately if this process dies. */
   async #request(loan: Loan, terms: Terms): Promise<string> {
     const { streamPrefix, machines, partitions } = this.#wanted;
-    // A local read includes this client's last save, and spares a backlog one round of messages between the nodes for each batch.
-    const read = this.#isBusy ? 'local' : undefined;
-    this.#isBusy = false;
-    // The consumer can be deleted and created again with another filter.
+    // While there's a backlog, a local read saves one round trip between the nodes per batch. It still includes this client's
+    // last save.
+    const read = this.#hasBacklog ? 'local' : undefined;
+    this.#hasBacklog = false;
+    // Send the expected filter, because the consumer might have been deleted and created again with a different one.
     const expected = { streamPrefix, machines: machines?.join(), partitions };
     const query = {
       name: this.#name,
@@ -120,7 +125,7 @@ export class Borrower {
     const request = { method: 'POST', path: '/batches', query, waitMs: WAIT_MS, signal: loan.hangUp } as const;
     const { nodes } = this.#requests;
     const silenceMs = WAIT_MS + ANSWER_MS;
-    if (this.#unseen >= UNSEEN_MAX)
+    if (this.#undelivered >= UNDELIVERED_MAX)
       return new TextDecoder().decode((await nodes.exchange(request, silenceMs, Number.POSITIVE_INFINITY)).bytes);
     const events = eventsIn(nodes.streamFromOne({ ...request, silenceMs }));
     const { done, value } = await events.next();

@@ -11,7 +11,7 @@ import { clock } from './platform.js';
 const CHARACTERS_MAX = 256 * 1024;
 /** Requests are sized so that nodes can answer them in this time. A renewal then never waits long behind a burst. */
 const ANSWER_MS = 500;
-const SHARE_MIN = 50;
+const CALLS_PER_REQUEST_MIN = 50;
 
 type Batch<Item> = readonly [Item, ...Item[]];
 
@@ -21,13 +21,13 @@ export type Send<Sent, Result> = (
   limits: TimeLimits,
 ) => Promise<readonly (Result | PaxmeshError)[]>;
 
-/** Resolves to whether the waiting calls can be sent now. Otherwise it's asked again. It must not reject. */
+/** Holds back a queue. Resolves to true if the waiting calls can be sent, or to false to be called again. Must not reject. */
 export type Gate = () => Promise<boolean>;
 
 interface QueueLimits {
   /** How many requests run concurrently. */
   readonly requestsMax: number;
-  /** How many calls share one. */
+  /** Maximum number of calls per request. */
   readonly callsMax: number;
 }
 
@@ -40,7 +40,7 @@ export class CallQueue<Sent, Result extends object> {
   #next = 0;
   #requests = 0;
   /** How many calls share a request at the moment. */
-  #share: number;
+  #callsPerRequest: number;
   #isFlushDue = false;
   readonly #gates = new Set<Gate>();
   #isAtGates = false;
@@ -51,7 +51,7 @@ export class CallQueue<Sent, Result extends object> {
     this.#context = context;
     this.#limits = limits;
     this.#send = send;
-    this.#share = Math.min(SHARE_MIN, limits.callsMax);
+    this.#callsPerRequest = Math.min(CALLS_PER_REQUEST_MIN, limits.callsMax);
   }
 
   /** Throws if an option is wrong, or the signal has fired. */
@@ -73,7 +73,10 @@ export class CallQueue<Sent, Result extends object> {
     };
   }
 
-  /** Waits for the other calls of this turn of the event loop. Tests replace queueMicrotask, but not promises. */
+  /**
+   * Flushes in a microtask, so that calls that are made together share a request. Uses a promise, because fake timers in tests
+   * replace queueMicrotask.
+   */
   #flushSoon(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -115,7 +118,7 @@ export class CallQueue<Sent, Result extends object> {
     const taken: Call<Sent, Result>[] = [];
     const mayFollow = this.#orderCheck();
     let characters = 0;
-    for (; taken.length < this.#share; this.#next++) {
+    for (; taken.length < this.#callsPerRequest; this.#next++) {
       const call = this.#calls[this.#next];
       if (call === undefined) break;
       if (!call.isOpen) continue;
@@ -171,7 +174,7 @@ export class CallQueue<Sent, Result extends object> {
       replies = calls.map(() => error);
     }
     this.#requests -= 1;
-    this.#adaptShare(calls.length, clock.now() - sentAt);
+    this.#adaptCallsPerRequest(calls.length, clock.now() - sentAt);
     const overtaken = overtakenIn(calls, replies);
     for (const [index, reply] of replies.entries()) calls[index]?.endAttempt(reply, overtaken.has(index));
     const open = calls.filter(({ isOpen }) => isOpen);
@@ -192,10 +195,10 @@ export class CallQueue<Sent, Result extends object> {
   }
 
   /** Adjusts how many calls share a request, based on how long the nodes took. */
-  #adaptShare(answered: number, tookMs: number): void {
-    if (answered < this.#share) return;
+  #adaptCallsPerRequest(answered: number, tookMs: number): void {
+    if (answered < this.#callsPerRequest) return;
     const manageable = Math.round(answered * Math.min(2, ANSWER_MS / tookMs));
-    this.#share = Math.min(this.#limits.callsMax, Math.max(SHARE_MIN, manageable));
+    this.#callsPerRequest = Math.min(this.#limits.callsMax, Math.max(CALLS_PER_REQUEST_MIN, manageable));
   }
 }
 
@@ -214,7 +217,7 @@ function overtakenIn(
   for (let index = replies.length - 1; index >= 0; index--) {
     const [inOrderOf, reply] = [calls[index]?.inOrderOf, replies[index]];
     if (inOrderOf === undefined || reply === undefined) continue;
-    // If the whole request has failed, all calls have the same error.
+    // If the whole request has failed, all calls have the same error object, and none has overtaken another.
     if ((later.get(inOrderOf) ?? reply) !== reply) overtaken.add(index);
     else if (!isOutage(reply) && !isAboutNode(reply)) later.set(inOrderOf, reply);
   }

@@ -34,10 +34,10 @@ const CALL_MS_MAX = 9 * 60_000;
 /** Statuses with which a proxy refuses a request that is too large. */
 const ABOUT_REQUEST: ReadonlySet<number | null> = new Set([413, 414, 431]);
 
-/** The result or the error of a command that was applied. `none`: it never will be. */
+/** What settling a key found: the result or error of the applied command, `none` if it will never be applied, or `unknown`. */
 export type Settled<Result> = Result | PaxmeshError | 'none' | 'unknown';
 
-/** The client chooses the key, and asks the log for the outcome if no attempt says it. */
+/** The client generates the key. If no attempt reveals the outcome, the client settles the key to find out. */
 interface ClientKey<Result> {
   readonly kind: 'client-key';
   readonly keys: IdempotencyKeys;
@@ -62,7 +62,7 @@ export interface NewCall<Sent, Result> extends Pick<Command, 'gid'> {
   /** Approximate length of its line. */
   readonly characters?: number;
   readonly idempotency: Idempotency<Result>;
-  /** As the app has passed them. */
+  /** The options as the app passed them, not validated yet. */
   readonly options: CallOptions;
   readonly caller: { resolve(result: Result): void; reject(error: unknown): void };
   /** See Command. */
@@ -74,7 +74,7 @@ export interface NewCall<Sent, Result> extends Pick<Command, 'gid'> {
 /** What all calls of a connection share. */
 export interface CallContext {
   readonly nodes: Pick<Nodes, 'count' | 'gid' | 'hasAnswered'>;
-  /** For calls without their own. */
+  /** Default timeout of a call. */
   readonly timeoutMs: number;
   readonly closing: AbortSignal;
   readonly deadlines: Deadlines<{ readonly lateAt: number; timeOut(): void }>;
@@ -100,14 +100,14 @@ export class Call<Sent, Result extends object> {
   /** Number of attempts that were or might still be applied. */
   #uncertain = 0;
   #lastError: PaxmeshError | null = null;
-  /** The answer of an attempt that was applied, but not completed. Later attempts only wait for the rest. */
+  /** An error with the outcome `committed`, such as events-pending. If the call fails later, the caller gets this error. */
   #committed: PaxmeshError | null = null;
 
   /** Throws if an option is wrong, or the signal has fired. `onEnd` is called before the caller gets its answer. */
   constructor(given: NewCall<Sent, Result>, context: CallContext, onEnd: (call: Call<Sent, Result>) => void) {
     const { idempotency, characters = 0, waitMs = 0 } = given;
     const { timeoutMs = context.timeoutMs, signal, ...unknown } = given.options;
-    // Calls pass on the options that they don't know, so this finds misspelled ones.
+    // Each method removes its own options and passes on the rest, so any that are left here are unknown.
     for (const name in unknown) throw new PaxmeshError('invalid-request', `unknown option ${name}`);
     checkNumber('timeoutMs', timeoutMs, 0);
     if (signal?.aborted === true) throw aborted(signal);
@@ -157,7 +157,8 @@ export class Call<Sent, Result extends object> {
 
   beginAttempt(): void {
     const { idempotency } = this.#given;
-    // A call that still waits to be sent has no number, because that would delay the release of later ones.
+    // Keys are numbered and released in order, so assign one as late as possible. A queued call with a key would keep the server
+    // from forgetting all later keys.
     if (idempotency.kind === 'client-key') this.#key ??= idempotency.keys.next();
     this.#attempts += 1;
     this.#uncertain += 1;
@@ -180,11 +181,11 @@ export class Call<Sent, Result extends object> {
     else if (reply.outcome !== 'unknown') this.#uncertain -= 1;
     const before = this.#lastError ?? reply;
     if (this.#state === 'settling') {
-      // Settling cancels the command, so that answer does not say why the call has failed.
+      // A `cancelled` reply was caused by the settling itself, so report the error that ended the attempts instead.
       if (this.#uncertain === 0) this.#fail(reply.code === 'cancelled' ? before.withOutcome('none') : reply);
       return;
     }
-    // A response from a removed node does not mean that the failed members are gone.
+    // Keep the outage as the error: a removed node's refusal says nothing about the members, which might come back.
     this.#lastError = reply.code === 'not-a-member' && isOutage(before) ? before : reply;
     if (isOvertaken || !this.#mayRepeat(reply) || !this.#canRepeatHelp(reply)) this.#fail(this.#lastError);
   }
@@ -276,7 +277,7 @@ export class Call<Sent, Result extends object> {
   }
 }
 
-/** Returns how long to wait after this many attempts: not at all, until each node has had one. */
+/** Returns the pause before the next attempt: 0 within a round over all nodes, and a jittered backoff after each round. */
 export function pauseMsAfter(attempts: number, nodeCount: number): number {
   if (attempts % nodeCount > 0) return 0;
   return Math.min(PAUSE_MS * 2 ** (attempts - 1), PAUSE_MS_MAX) * (0.5 + Math.random() / 2);

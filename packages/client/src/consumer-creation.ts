@@ -32,7 +32,10 @@ const RETRY_MS = 100;
 export class ConsumerCreation {
   readonly #requests: ConsumerRequests;
   readonly #options: CreationOptions;
-  /** The history in which the consumer was created. A restored one might be older than the consumer. */
+  /**
+   * The history in which the consumer was created. After a restore, it must be created again, because the backup might predate
+   * it.
+   */
   #gid: string | null | undefined;
   #running: Promise<void> | null = null;
   /** A deleted consumer is never created again, because it would repeat all its writes. */
@@ -69,7 +72,8 @@ export class ConsumerCreation {
   async #create(): Promise<void> {
     const { name, wanted, stop, failed } = this.#options;
     const { nodes } = this.#requests;
-    // If the app stops right after an append, its next run must still get that value.
+    // While commands wait at the gate, `stop` must not abort the creation: if the app appends a value and stops, its next run
+    // must still get that value.
     const options = { signal: this.#removeGate === null ? stop : undefined };
     let { from } = wanted;
     if (from === 'now') {
@@ -94,7 +98,7 @@ export class ConsumerCreation {
     this.#openGate();
   }
 
-  /** After a refusal, such as that of a wrong token, the commands are sent, so that they get their own. */
+  /** Holds commands back during an outage. After a refusal, such as for a wrong token, they pass and get their own errors. */
   #mayPass(): Promise<boolean> {
     return this.ensure().then(
       () => true,

@@ -1,7 +1,7 @@
 // The limits and times of consumers on which the client and the server must agree.
 
 export const PARTITIONS_MAX = 64;
-/** The default number of attempts for one value, and how often a transaction is tried as a whole at most. */
+/** The default number of attempts for one value, and the maximum for a transaction before its values are tried separately. */
 export const ATTEMPTS = 5;
 /** One crash proves nothing about a value, because its process might have been killed, or been frozen before it got the value. */
 export const CRASHES_MIN = 2;

@@ -17,7 +17,7 @@ const FAILURES_MIN = 2;
 /** How long a stream waits for a cluster that has never answered. */
 const FIRST_MS = 15_000;
 
-/** A mirror has no reader that an error could be thrown to. */
+/** How a mirror reports errors. It runs in the background, so there is no caller to throw them to. */
 export interface Mirroring {
   /** Default: prints a warning. */
   readonly onError: ((error: unknown) => void) | undefined;
@@ -35,7 +35,7 @@ class Reports {
   constructor(requests: Requests, what: string, { onError }: Mirroring) {
     this.#requests = requests;
     const print = (error: unknown): void => {
-      // An outage gets its line when it has lasted for a while.
+      // Retries warns of an outage once it has lasted for a while, so nothing is printed here.
       if (requests.nodes.hasAnswered && !isRefusal(error)) return;
       warn(`${what} does not follow the cluster: ${isPaxmeshError(error) ? reasonFor(error) : error}`);
     };
@@ -52,7 +52,8 @@ class Reports {
     const kind = isPaxmeshError(error) ? error.code : String(error);
     if (this.#count < Math.max(this.#requests.nodes.count, FAILURES_MIN) || this.#reported.has(kind)) return;
     this.#reported.add(kind);
-    // If the callback throws, the stream must not end silently.
+    // Call it outside of the stream's loop, so that a callback that throws causes an unhandled rejection instead of silently
+    // ending the mirror.
     void Promise.resolve(error).then(this.#report);
   }
 }

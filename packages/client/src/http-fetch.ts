@@ -118,7 +118,7 @@ const encoder = new TextEncoder();
 /** Returns the parts of a response that exchange.ts needs. */
 function responseOf(answer: Incoming, signal: RequestInit['signal']): Response {
   const { statusCode: status, headers } = answer;
-  // Readers are told by `errored`.
+  // `next` finds the error in `answer.errored`. This listener only keeps it from being thrown as an unhandled event.
   answer.on('error', ignore);
   const read = (): Promise<{ readonly done: boolean; readonly value?: Uint8Array }> => next(answer, signal);
   const response = {

@@ -93,7 +93,7 @@ export class Lease {
           throw error;
         }
       }
-      void lease.#keep();
+      void lease.#keepRenewing();
       return lease;
     } finally {
       leases.delete(requested);
@@ -134,14 +134,14 @@ export class Lease {
   }
 
   /** Renews it until it ends or the client is closed. */
-  async #keep(): Promise<void> {
+  async #keepRenewing(): Promise<void> {
     leases.add(this);
     this.#scheduleEnd();
     const { closing } = this.#requests;
     const over = either(this.#ended.signal, closing);
     while (this.isHeld && !closing.aborted) {
       try {
-        await pause(Math.min(this.#restMs, TIMER_MS_MAX), over);
+        await pause(Math.min(this.#renewInMs, TIMER_MS_MAX), over);
         if (this.isHeld) await this.#renew();
       } catch (error) {
         // Other errors may be temporary, so the renewal is retried while there is time.
@@ -154,8 +154,8 @@ export class Lease {
     clock.clearTimeout(this.#endTimer);
   }
 
-  /** Time until the next renewal. */
-  get #restMs(): number {
+  /** Time until the next renewal, or until the retry of a failed one. */
+  get #renewInMs(): number {
     const { ttlMs } = this.#terms;
     return this.#failure === undefined ? Math.max(0, ttlMs / RENEWALS - this.#since.elapsedMs) : ttlMs / RETRIES;
   }

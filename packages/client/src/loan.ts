@@ -24,9 +24,12 @@ export interface LentBatch {
   readonly abandoned: number;
 }
 
-/** The node also ends the response when the batch is saved, and the answer to that can arrive a moment later. */
+/**
+ * Delay before a renewal when the loan's response has ended. The node also ends it when the batch is saved, and the commit's
+ * answer can arrive a moment later, which makes the renewal unnecessary.
+ */
 const DISCONNECTED_MS = 50;
-/** The function is told this long before the node gives up on it. */
+/** The batch's signal fires this long before the node would end the loan. */
 const MARGIN_MS = 1000;
 const TICK_MS = 100;
 const RENEWAL_MS = 4000;
@@ -87,7 +90,8 @@ export class Loan {
   /** Called when the response has ended. If only a proxy has closed it, a quick renewal keeps the loan. */
   disconnected(): void {
     if (this.#state !== 'held') return;
-    // The node might have answered these before the connection closed.
+    // Ignore the renewals in flight. The node might have handled them before the connection closed, so their success wouldn't
+    // prove that the loan still exists.
     this.#stopRenewals();
     this.#renewAfter(DISCONNECTED_MS);
   }

@@ -94,7 +94,7 @@ export async function acquireLock(
   const deadline = new Deadline(waitMs);
   const retries = leader?.retries ?? retriesOf(requests.nodes, `lock ${name}`);
   const failed = waitMs === 0 ? undefined : retries.failed;
-  // Keeps its position in line from one request to the next.
+  // This id keeps the caller's place in the lock's queue from one request to the next.
   const waiter = randomText();
   // A leader first asks without waiting, because the answer proves that its address and its token are right.
   for (let requestMs = leader === undefined ? REQUEST_MS_MAX : 0; ; ) {

@@ -89,7 +89,10 @@ export class MemberList {
     (this.#timer as unknown as { unref(): void }).unref();
   }
 
-  /** A stream needs 15 seconds to notice that its node hangs, and the other nodes might be replaced in that time. */
+  /**
+   * The node to ask for the members. After a failure, it's the next one instead of the current one, because a stream needs 15
+   * seconds to notice that its node hangs, and the other nodes might be replaced in that time.
+   */
   get #nextNode(): string {
     const { urls, current } = this.#options;
     const all = [...urls, ...this.others];

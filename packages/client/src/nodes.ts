@@ -16,7 +16,7 @@ export interface Request {
   readonly body?: string | Uint8Array | undefined;
   /** How long the node may wait before it answers. */
   readonly waitMs?: number | undefined;
-  /** How long a stream can be silent, if it's one that the node ends, unlike a feed. */
+  /** How long the stream can be silent. Only set for a stream that the node ends normally, so that its end causes no failover. */
   readonly silenceMs?: number;
   /** It must not wait for other requests of this client. */
   readonly isUrgent?: boolean;
@@ -32,9 +32,9 @@ export interface Request {
 }
 
 export interface TimeLimits {
-  /** For the start of the response. */
+  /** Time limit for the start of the response. */
   readonly timeoutMs: number;
-  /** For all of it. */
+  /** Time limit for the complete response. */
   readonly wholeMs: number;
 }
 
@@ -62,8 +62,8 @@ export class Nodes {
   #current: string;
   /** Null if the client must only use the nodes in its options. */
   readonly #members: MemberList | null;
-  /** Number of failed nodes since the last answer. */
-  readonly #left = new Set<string>();
+  /** URLs of the nodes that have failed since the last answer. */
+  readonly #failedUrls = new Set<string>();
   /** URL of the master, as far as this client knows. */
   #master: string | null = null;
   /** Highest instance in any response so far. It belongs to `gid`. */
@@ -133,10 +133,10 @@ export class Nodes {
     const { urls } = this.#options;
     const index = urls.indexOf(url) + 1;
     const following = [...urls.slice(index), ...urls.slice(0, index), ...this.#others];
-    this.#left.add(url);
-    let next = following.find((each) => !this.#left.has(each));
+    this.#failedUrls.add(url);
+    let next = following.find((each) => !this.#failedUrls.has(each));
     if (next === undefined) {
-      this.#left.clear();
+      this.#failedUrls.clear();
       [next = url] = following;
     }
     this.#current = next;
@@ -201,7 +201,7 @@ export class Nodes {
   }
 
   #answered(url: string, headers: Answer['headers']): void {
-    this.#left.clear();
+    this.#failedUrls.clear();
     const gid = headers.get('paxmesh-gid');
     this.#gid ??= gid;
     this.#members?.responded(url);
@@ -212,7 +212,7 @@ export class Nodes {
   #failed(url: string, gid: string | null, error: unknown): void {
     if (isPassing(error)) this.#lastOutage = error;
     this.#checkCluster(url, error);
-    this.#begin(newHistory(error), gid);
+    this.#switchHistory(newHistory(error), gid);
     if (!isPaxmeshError(error) || error.status === null || isForeign(error)) return;
     this.#hasRefused = true;
     this.#members?.responded(url);
@@ -235,8 +235,8 @@ export class Nodes {
     throw new PaxmeshError('unreachable', `${url} belongs to another cluster now`);
   }
 
-  /** Called when a request for the history `former` was refused. Another request may already have noticed. */
-  #begin(gid: string | null, former: string | null): void {
+  /** Switches to the history `gid` after a request for `former` was refused, unless another request has already switched. */
+  #switchHistory(gid: string | null, former: string | null): void {
     if (gid === null || gid === this.#gid || former !== this.#gid) return;
     this.#gid = gid;
     this.#instance = -1;

@@ -17,7 +17,7 @@ export interface OnceOptions extends CallOptions {
 }
 
 const TTL_MS = 90 * 24 * 3600 * 1000;
-/** If the lock is granted, but the work keeps ending in an outage, a line says so before this pause. */
+/** If the lock is granted but the work keeps failing with outages, a warning is printed when the backoff reaches this pause. */
 const REPORTED_PAUSE_MS = 16_000;
 const OPTIONS = { ttlMs: true, takeOver: true, timeoutMs: true, signal: true } as const;
 
@@ -37,7 +37,7 @@ export async function once(
   const { ttlMs = TTL_MS, takeOver = false, ...call } = options;
   const key = `once/${name}`;
   if (takeOver) {
-    // If only the mark is missing, this process must not repeat the work.
+    // Set when `run` has finished, so that this process doesn't repeat the work if only writing the key fails.
     let isDone = false;
     const runUntilDone = async (term: Lock): Promise<boolean> => {
       if ((await term.kv.entry(key, call)) !== null) return isDone;

@@ -36,7 +36,7 @@ export const clock = {
   clearInterval: clearInterval.bind(globalThis),
 };
 
-/** Tells the app's operator what no caller would learn. */
+/** Prints a warning about background work, which has no caller to return an error to. */
 export function warn(...parts: readonly unknown[]): void {
   // biome-ignore lint/suspicious/noConsole: the client has no logger.
   console.warn(...parts);

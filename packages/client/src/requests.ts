@@ -1,4 +1,29 @@
-// What the operations of a client, such as keys and locks, use to reach the cluster.
+// The interface between the client's features (keys, locks, streams, consumers) and its transport. A feature describes what
+// to send, and the layers below batch it, choose a node and retry:
+//
+//   kv.ts, lock.ts, stream.ts, …   build a command, a read or an HTTP request
+//     │  Requests
+//   connection.ts                  chooses its queue, and how it's made idempotent
+//   call-queue.ts                  batches waiting calls, and limits the requests in flight
+//   call.ts                        retries one call until its timeout, and determines its outcome
+//   nodes.ts                       chooses the node, and fails over to the next
+//   exchange.ts                    sends one HTTP request to one node
+//
+// Watches and feeds bypass the queues: they use `nodes` directly, and retries.ts decides how long they keep reconnecting.
+// `Connection` implements this interface, `TurnConnections` adapts it to Cloudflare Workers, and `whileHeld` (lease.ts) wraps it
+// so that each command carries a lock's fence.
+//
+// Invariants:
+//
+// 1. All attempts of a command have the same idempotency key. Otherwise a retry after a lost response would apply it twice.
+//    Lock renewals and releases need no key, because repeating them is harmless.
+// 2. A failed command only has the outcome `none` if no attempt was or can still be applied. Otherwise an app that repeats the
+//    call could write twice. If the attempts leave that open, the client settles its generated key: it asks the cluster to
+//    cancel the command unless it was applied, and to say which happened. If that fails too, the outcome is `unknown`.
+// 3. Commands with the same `inOrderOf` are applied in the order of their calls. Otherwise a retried `put` could overwrite a
+//    later one.
+// 4. A command that contains a position, such as an ETag, a revision or a fence, names the history (`gid`) that the position
+//    came from. A restored group reuses those numbers, so a stale condition could otherwise match a different value.
 import type { Answer, ReadLine } from './exchange.js';
 import type { Nodes, Request } from './nodes.js';
 import type { Renewals } from './renewals.js';
@@ -6,7 +31,7 @@ import type { Committed } from './types.js';
 import type { EncodedValue, Encoding } from './value.js';
 
 export interface CallOptions {
-  /** Time limit of the whole call, including retries. Default: that of the client. */
+  /** Time limit of the whole call, including retries. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -46,28 +71,31 @@ export interface Command<Result = unknown> {
   /** `name=fence`, with the name percent-encoded. */
   readonly ifLock?: string | undefined;
   /**
-   * History (gid) of the positions in the command, such as an ETag. The cluster refuses the command in another history.
-   * Absent: it has no positions.
+   * The history (gid) that the command's positions, such as an ETag, came from. The command fails if the group has another gid.
+   * Null or absent if the command has no positions.
    */
   readonly gid?: string | null | undefined;
-  /** Commands with the same key are applied in the order of their calls. */
+  /** Commands with the same value here, such as the name of a key, are applied in the order of their calls. */
   readonly inOrderOf?: string;
-  /** Sent instead of the command if the call has to wait on the server, in line for a lock or for a search of the log. */
+  /** An HTTP request to send instead, if the node might take long: it waits for a held lock, or searches the log. */
   readonly waiting?: Request | undefined;
-  /** Skips the queue of a burst. It may be applied twice, so it gets no idempotency key. */
+  /**
+   * Sends a lock's renewal or release through a separate queue, so that it doesn't wait behind a burst of the app's writes. Such
+   * a command gets no idempotency key, so it must be safe to apply twice.
+   */
   readonly queue?: 'renewals' | 'releases';
-  /** Called with the result if the command was applied although the call was aborted. */
+  /** Reverts a command that was applied although its call was aborted, for example by releasing the acquired lock. */
   undo?(result: Result): Promise<void>;
   readonly failed?: Request['failed'];
 }
 
 /** Sends the calls of a group's operations. Commands through a lock carry its fence. */
 export interface Requests {
-  /** Applies a command once, however often it has to be sent. */
+  /** Sends a command, and retries it without applying it twice, unless it has a `queue`. */
   command<Result>(command: Command<Result>, options: WriteOptions): Promise<Committed<Result>>;
   /** Reads a key, or queries a machine. Concurrent reads share a request. */
   read(line: ReadLine, options: ReadOptions): Promise<ReadAnswer>;
-  /** For reads, and for writes that are safe to repeat without a key. */
+  /** Sends an HTTP request, and retries it without an idempotency key, so it must be safe to repeat. */
   send(request: Request, options?: CallOptions): Promise<Answer>;
   readonly nodes: Pick<
     Nodes,

@@ -29,7 +29,7 @@ export class Semaphore {
     try {
       return await run(slot);
     } finally {
-      // The caller must learn what `run` has done. If the cluster refuses this, the slot expires.
+      // A failed release must not hide the result or error of `run`. The slot then expires after its TTL.
       await slot.release().catch(() => undefined);
     }
   }

@@ -17,7 +17,7 @@ const UPDATE_MS = 15_000;
 /** Longest pause after the first conflict. It doubles with each further one. */
 const PAUSE_MS = 5;
 const PAUSE_MS_MAX = 100;
-/** If the calls of an attempt took longer, they have waited for the end of an outage. The next ones will not. */
+/** Caps the estimate for the calls of the next attempt. Slower calls were waiting out an outage, which is unlikely to repeat. */
 const CALLS_MS_MAX = 1000;
 
 /** Missing keys are undefined, both in the arguments of `change` and in its result. */
@@ -59,7 +59,8 @@ export async function update(
     }
     const pauseMs = Math.random() * Math.min(PAUSE_MS * 2 ** (conflicts - 1), PAUSE_MS_MAX);
     const callsMs = startedMs - deadline.leftMs - changeMs;
-    // If the signal interrupted an attempt, its outcome could be unknown.
+    // Only start another attempt if it will probably finish in time, because a commit that is interrupted can have an unknown
+    // outcome.
     if (deadline.leftMs < pauseMs + 2 * (changeMs + Math.min(callsMs, CALLS_MS_MAX))) {
       const detail = `other clients kept changing ${keys.join(' or ')}, so no update fit into ${timeoutMs} ms`;
       throw new PaxmeshError('precondition-failed', detail);
