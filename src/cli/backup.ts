@@ -10,9 +10,9 @@ import { CLIENT_OPTIONS, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed, print } from './command.js';
 import { holeLine, Progress, sizeOf } from './transfer.js';
 
-/** A node says nothing while it prepares a large state. */
+/** Extra time that a node can be silent, because it sends nothing while it prepares a large state. */
 const PREPARATION_MS = 60_000;
-/** A backup has all groups. */
+/** A backup contains all groups, so there is no --group. */
 const { group: _, ...OPTIONS } = CLIENT_OPTIONS;
 
 type Source = () => AsyncIterable<Uint8Array>;
@@ -109,7 +109,10 @@ async function receive(open: Source, write: (piece: Uint8Array) => Promise<void>
   });
 }
 
-/** A node can only end a failed backup by closing the connection. If it lacked an instance, it says so when it's asked again. */
+/**
+ * Requests the backup again to learn why it failed. Once a response has begun, a node can only signal an error by closing the
+ * connection, but if it lacked an instance, it refuses the second request with catching-up.
+ */
 async function throwIfRefused(open: Source): Promise<void> {
   try {
     for await (const _ of open()) return;

@@ -3,7 +3,7 @@ import type { RemainingValues } from '../engine/views.js';
 import { CLIENT_OPTIONS, Client, urlsIn } from './client.js';
 import { type Command, CommandFailed, parse, print } from './command.js';
 
-/** A compaction is for all groups. */
+/** A compaction covers all groups, so there is no --group. */
 const { group: _, ...OPTIONS } = CLIENT_OPTIONS;
 
 export const compact: Command = {

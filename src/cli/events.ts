@@ -8,23 +8,23 @@ import { CommandFailed } from './command.js';
 const RETRY_MS = 500;
 
 /**
- * Yields the data of Server-Sent Events until the process ends. After the first event, it follows the client's rule for
- * loops. `pathOf` is called for each connection and returns where to continue.
+ * Yields the data of Server-Sent Events until the process ends. After the first event, it reconnects by the rule in
+ * packages/client/src/retries.ts. `pathOf` is called for each connection and returns where to continue.
  */
 export async function* follow(client: Client, pathOf: () => string): AsyncGenerator<string, never> {
-  let isKnown = false;
-  const say = (reason: string) => process.stderr.write(`paxmesh: ${inOptions(reason)}; still trying\n`);
-  const retries = new Retries({ hasAnswered: () => isKnown, firstMs: 0, say });
+  let hasAnswered = false;
+  const warn = (reason: string) => process.stderr.write(`paxmesh: ${inOptions(reason)}; still trying\n`);
+  const retries = new Retries({ hasAnswered: () => hasAnswered, firstMs: 0, warn });
   for (; ; await pause(RETRY_MS)) {
     try {
       for await (const { text } of framesIn(client.stream(pathOf()))) {
-        isKnown = true;
+        hasAnswered = true;
         retries.served();
         yield text;
       }
     } catch (failure) {
       const error = failure instanceof CommandFailed ? failure.cause : failure;
-      if (!isKnown || newHistory(error) !== null) throw failure;
+      if (!hasAnswered || newHistory(error) !== null) throw failure;
       retries.failed(error);
       try {
         retries.check(error);

@@ -49,14 +49,17 @@ export interface RunOptions {
 
 /** Time for a program to exit after a signal. */
 const ENDING_MS = 10_000;
-/** Time for processes that the program has left running. */
-const LEFT_MS = 1000;
+/** Time between SIGTERM and SIGKILL for processes that the program has left running. */
+const LEFTOVERS_MS = 1000;
 const POLL_MS = 20;
-/** After SIGKILL, only zombies are left, which may never disappear. */
+/** Time to wait after SIGKILL. Any processes that are left then are zombies, which might never disappear. */
 const KILLED_MS = 500;
 
-/** Starts the program once it has received a line, or never if this process has ended. */
-const HELD = 'read _ <&3 && exec "$@" 3<&-';
+/**
+ * A shell script that runs the program once a line arrives on descriptor 3. If this process dies before it has started the guard
+ * (see ProcessGroup), the pipe closes, and the program never runs.
+ */
+const WAIT_THEN_EXEC = 'read _ <&3 && exec "$@" 3<&-';
 
 /** Starts a program in its own process group. It waits until a ProcessGroup has been created for it. */
 export function spawnHeld(
@@ -65,7 +68,7 @@ export function spawnHeld(
 ): ChildProcess {
   const stdio: StdioOptions = ['inherit', 'inherit', 'inherit', 'pipe'];
   const options = { env: { ...process.env, ...env }, stdio, detached: true };
-  return spawn('/bin/sh', ['-c', HELD, 'paxmesh', program, ...args], options);
+  return spawn('/bin/sh', ['-c', WAIT_THEN_EXEC, 'paxmesh', program, ...args], options);
 }
 
 /**
@@ -101,7 +104,7 @@ export async function runCommand(
   const handlers = {
     SIGTERM: end,
     SIGHUP: end,
-    // Node.js would open its debugger.
+    // Without a handler, this signal would start the debugger of Node.js.
     SIGUSR1: end,
     SIGINT: interrupted,
     SIGQUIT: interrupted,
@@ -139,7 +142,8 @@ export class ProcessGroup {
 
   constructor(held: ChildProcess, id: number) {
     this.#id = id;
-    // Ends the group if this process is killed, which closes the group's input.
+    // The guard is a shell that blocks on a pipe from this process. If this process is killed, the pipe closes, and the guard
+    // kills the program's process group.
     const script = 'read _; kill -9 "-$0"';
     this.#guard = spawn('/bin/sh', ['-c', script, String(id)], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
     this.#guard.on('error', () => undefined);
@@ -152,12 +156,12 @@ export class ProcessGroup {
 
   /** Returns false when all have ended. */
   send(signal: NodeJS.Signals | 0): boolean {
-    return isSent(-this.#id, signal);
+    return trySignal(-this.#id, signal);
   }
 
   /** Ends processes that the program has left running. */
   async end(): Promise<void> {
-    for (const [signal, withinMs] of [['SIGTERM', LEFT_MS] as const, ['SIGKILL', KILLED_MS] as const]) {
+    for (const [signal, withinMs] of [['SIGTERM', LEFTOVERS_MS] as const, ['SIGKILL', KILLED_MS] as const]) {
       if (!this.send(signal)) break;
       for (const until = Date.now() + withinMs; this.send(0) && Date.now() < until; ) await pause(POLL_MS);
     }
@@ -178,15 +182,15 @@ class Descendants {
     const rows = (stdout ?? '').split('\n').map((line) => line.trim().split(/\s+/).map(Number));
     const found = [this.#id];
     for (const id of found) found.push(...rows.filter(([, parent]) => parent === id).map(([child = 0]) => child));
-    for (const id of found) isSent(id, signal);
+    for (const id of found) trySignal(id, signal);
   }
 
-  /** In a terminal, the user can see processes that keep running. */
+  /** Leaves remaining processes running, because in a terminal, the user can see them. */
   async end(): Promise<void> {}
 }
 
 /** Sends a signal to a process, or with a negative id to a group. Returns false if it has ended. */
-function isSent(id: number, signal: NodeJS.Signals | 0): boolean {
+function trySignal(id: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(id, signal);
   } catch {

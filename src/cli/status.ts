@@ -37,7 +37,7 @@ immediately if this node cannot serve anyway.`,
     const node = JSON.parse(await client.request('GET', '/v1/node')) as NodeStatus;
     const nodes = await nodesOf(client);
     print(`node ${node.id} at ${node.url}, paxmesh ${node.version}, ${node.store.kind} store`);
-    const well = groups.length > 1 ? groups.filter((each) => isWell(each, nodes)) : [];
+    const well = groups.length > 1 ? groups.filter((each) => isHealthy(each, nodes)) : [];
     if (well.length > 0)
       print(
         `${well.length} ${well.length === 1 ? 'group is' : 'groups are'} healthy: ${well.map(({ group }) => group).join(', ')}`,
@@ -46,7 +46,7 @@ immediately if this node cannot serve anyway.`,
     const warningsOf = (each: GroupStatus) =>
       each.store.warnings.filter((warning) => each === fullest || !LOW_SPACE.test(warning));
     const brief = (line: string) => printable(fullest === undefined ? line : line.replace(LOW_SPACE, '$1'));
-    // Warnings about the store's settings are no news.
+    // Skip the warnings about the node's store settings, which don't indicate a new problem.
     for (const warning of new Set(well.flatMap(warningsOf)))
       if (!node.store.warnings.includes(warning)) print(`  ${printable(warning)}`);
     for (const status of groups) {
@@ -95,7 +95,7 @@ function fullStores(nodes: readonly ClusterNode[], self: string): readonly strin
   });
 }
 
-/** Returns the losses that only other nodes have noticed, because a node only does when it reads the values. */
+/** Returns the lost values that only other nodes report. A node only notices a loss when it tries to read those values. */
 function losses(nodes: readonly ClusterNode[], shown: readonly GroupStatus[]): readonly string[] {
   const unaware = new Set(shown.flatMap(({ group, store }) => (store.warnings.some(isLoss) ? [] : group)));
   const reports = nodes.flatMap(({ groups }) => groups).filter(({ group }) => unaware.has(group));
@@ -108,7 +108,10 @@ function losses(nodes: readonly ClusterNode[], shown: readonly GroupStatus[]): r
 /** Matches a warning about space, and captures it without its advice. */
 const LOW_SPACE = /(the store is (?:nearly )?full[^;]*).*/s;
 
-/** All groups of a store warn about its space, but only the one whose streams fill it has a stream's name and the commands. */
+/**
+ * Returns the group with the longest warning about space. All groups of a store have one, but only the group whose streams fill
+ * the store names a stream and the commands to run.
+ */
 function withFullestAdvice(groups: readonly GroupStatus[]): GroupStatus | undefined {
   const lengthIn = ({ store }: GroupStatus) => store.warnings.find((warning) => LOW_SPACE.test(warning))?.length ?? 0;
   return groups.filter((each) => lengthIn(each) > 0).sort((one, other) => lengthIn(other) - lengthIn(one))[0];
@@ -131,7 +134,7 @@ function heldLogs(groups: readonly GroupStatus[]): readonly string[] {
 const isLoss = (warning: string): boolean => warning.startsWith('values-lost');
 
 /** Returns whether nothing needs an operator's attention. */
-function isWell({ group, halted, master, members, store }: GroupStatus, nodes: readonly ClusterNode[]): boolean {
+function isHealthy({ group, halted, master, members, store }: GroupStatus, nodes: readonly ClusterNode[]): boolean {
   return (
     halted === null &&
     store.available &&
@@ -171,14 +174,14 @@ async function untilServing(problemIn: () => Promise<string | null>, waitMs: num
 async function problemOfAny(client: Client): Promise<string | null> {
   try {
     const nodes = await nodesOf(client);
-    return firstProblem(nodes.filter(({ id, reachable }) => reachable || !standsBy(id, nodes)));
+    return firstProblem(nodes.filter(({ id, reachable }) => reachable || !isOnlyStandby(id, nodes)));
   } catch (error) {
     if (error instanceof NotServing) return error.message;
     throw error;
   }
 }
 
-function standsBy(id: string, nodes: readonly ClusterNode[]): boolean {
+function isOnlyStandby(id: string, nodes: readonly ClusterNode[]): boolean {
   const members = nodes.flatMap(({ groups }) => groups).flatMap((group) => group.members);
   return members.every((member) => member.id !== id || member.role === 'standby');
 }

@@ -13,7 +13,7 @@ export function upgradeLines(nodes: readonly Pick<ClusterNode, 'id' | 'version' 
   const lines = [`paxmesh ${versions.map((version) => `${version} on ${AND.format(idsWith(version))}`).join('; ')}`];
   if (ahead.length === 0) return lines;
   const next = Math.min(...ahead.map(({ newest }) => newest));
-  // Any node can propose the value that switches.
+  // Any node can propose the switch, so the earliest time counts.
   const inMs = Math.min(...ahead.flatMap(({ switchInMs }) => switchInMs ?? []));
   const older = [...new Set(ahead.flatMap(({ waitsFor }) => waitsFor))].sort();
   const when = Number.isFinite(inMs) ? `is due in ${timeOf(inMs)}` : `waits for ${AND.format(older)}`;

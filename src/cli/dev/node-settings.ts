@@ -2,7 +2,7 @@
 import { CLIENT_VARIABLES, isServiceLink } from '../../node/config/config.js';
 import { CommandFailed } from '../command.js';
 
-/** By variable. */
+/** Values by the name of their environment variable. */
 export type NodeSettings = Readonly<Record<string, string>>;
 
 const PLAIN_HTTP = 'its nodes use plain HTTP; use paxmesh serve for TLS';

@@ -20,7 +20,7 @@ export function onParentKilled(killed: () => void): void {
   timer.unref();
 }
 
-/** Shells and `nohup` give such a process no input. */
+/** Shells and `nohup` redirect a background process's standard input to /dev/null. */
 function isInBackground(): boolean {
   return process.platform !== 'win32' && fstatSync(0).rdev === statSync('/dev/null').rdev;
 }
