@@ -36,7 +36,7 @@ export class ProcessMemory implements Memory {
 
   constructor(stateBytesMax: number | null) {
     this.#ownBytes = Math.floor(Math.max(OWN_BYTES, this.bytes * OWN_SHARE));
-    // Everything may be there twice.
+    // Only half, because a node that installs a checkpoint holds the old state and the new one at the same time.
     this.stateBytesMax = stateBytesMax ?? Math.max(MEGABYTE, Math.floor(this.bytes / 2 - this.#ownBytes));
     this.#observer.observe({ entryTypes: ['gc'] });
   }

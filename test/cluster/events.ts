@@ -4,7 +4,7 @@
 // There's one writer, and each of its transactions also appends to the journal, a stream that's never cut. So the events have a known
 // order, the journal's revision tells whether a transaction was applied, and a follower knows when it has reached the end.
 import { isDeepStrictEqual } from 'node:util';
-import { isPassing, isPaxmeshError } from '../../packages/client/src/errors.js';
+import { isPaxmeshError, isTransient } from '../../packages/client/src/errors.js';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import type { Random } from '../../src/core/random.js';
 import { throwUnlessOutage } from './ledger.js';
@@ -374,7 +374,7 @@ async function insist<Result>(attempt: () => Promise<Result>): Promise<Result> {
     try {
       return await attempt();
     } catch (error) {
-      if (!isPassing(error) || performance.now() > until) throw error;
+      if (!isTransient(error) || performance.now() > until) throw error;
     }
   }
 }

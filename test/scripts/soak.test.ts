@@ -17,7 +17,8 @@ const checksIn = (minutes: number) => checksOf({ minutes, seed: 1, usesPorcupine
 
 test('even the shortest soak runs every simulator, mutant runner and chaos scenario', () => {
   const { scripts } = JSON.parse(readFileSync(new URL(import.meta.resolve('#package.json')), 'utf8'));
-  const searches = Object.keys(scripts).filter((name) => / dist\/test\//.test(scripts[name]));
+  // The test of Kubernetes needs a cluster and an image, which the soak can't provide.
+  const searches = Object.keys(scripts).filter((name) => / dist\/test\/(?!kubernetes\/)/.test(scripts[name]));
   const used = checksIn(0).map(({ script }) => script);
   assert.ok(searches.includes('chaos'));
   assert.deepEqual(

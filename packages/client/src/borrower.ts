@@ -3,7 +3,7 @@ import { onAbort } from './abort.js';
 import { pauseMsAfter } from './call.js';
 import { WAIT_MS } from './consumer.js';
 import { ConsumerCreation, type ConsumerRequests, type NewConsumer } from './consumer-creation.js';
-import { isAboutNode, isPassing, isPaxmeshError, newHistory } from './errors.js';
+import { isAboutNode, isPaxmeshError, isTransient, newHistory } from './errors.js';
 import { eventsIn } from './event-stream.js';
 import { foreignAnswer } from './exchange.js';
 import { Loan } from './loan.js';
@@ -45,7 +45,7 @@ export class Borrower {
     this.#wanted = wanted;
     this.#stop = stop;
     this.#retries = retriesOf(requests.nodes, `consumer ${name}`);
-    const failed = (error: unknown) => isPassing(error) && this.#retries.failed(error);
+    const failed = (error: unknown) => isTransient(error) && this.#retries.failed(error);
     this.#creation = new ConsumerCreation(requests, { name, wanted, stop, failed });
   }
 
@@ -69,7 +69,7 @@ export class Borrower {
         const asksNext = isAboutNode(error) && !isPaxmeshError(error, 'instance-trimmed') && attempts < nodes.count;
         if (isPaxmeshError(error, 'key-not-found')) this.#creation.notFound();
         if (!asksNext && newHistory(error) === null) {
-          if (!isPassing(error)) throw error;
+          if (!isTransient(error)) throw error;
           this.#retries.failed(error);
           this.#retries.check(error);
         }

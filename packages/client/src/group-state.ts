@@ -1,6 +1,6 @@
 // The master and the members of a group, once or after each change.
 
-import { isPassing, newHistory } from './errors.js';
+import { isTransient, newHistory } from './errors.js';
 import { frames } from './event-stream.js';
 import { jsonIn } from './exchange.js';
 import { checkOptions } from './options.js';
@@ -43,7 +43,7 @@ export async function* watchState<Name extends keyof States>(
       }
       return;
     } catch (error) {
-      if (newHistory(error) === null && !(isPassing(error) && requests.nodes.hasAnswered)) throw error;
+      if (newHistory(error) === null && !(isTransient(error) && requests.nodes.hasAnswered)) throw error;
     }
   }
 }

@@ -1,7 +1,7 @@
 // Renews a lock and detects its end. It is valid for nine tenths of its lifetime after the last successful
 // request was sent, so it ends in this process before it can end in the cluster.
 import { either, onAbort } from './abort.js';
-import { isPassing, isPaxmeshError, PaxmeshError, type PaxmeshErrorOptions } from './errors.js';
+import { isPaxmeshError, isTransient, PaxmeshError, type PaxmeshErrorOptions } from './errors.js';
 import type { Request } from './nodes.js';
 import { clock } from './platform.js';
 import type { Command, Requests } from './requests.js';
@@ -206,7 +206,7 @@ async function releaseLease(requests: Requests, holding: Name, fence: number, gi
     await requests.command({ machine: 'lock', value, gid, queue: 'releases' }, { timeoutMs: RELEASE_MS });
   } catch (error) {
     // It has already ended, another owner holds it, or no node answers.
-    if (!isPassing(error) && !isPaxmeshError(error, 'key-not-found', 'lock-held', 'precondition-failed')) throw error;
+    if (!isTransient(error) && !isPaxmeshError(error, 'key-not-found', 'lock-held', 'precondition-failed')) throw error;
   }
 }
 

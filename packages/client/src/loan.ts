@@ -5,7 +5,7 @@
 // So both are hedged: the next one is sent while the earlier ones are still waiting.
 import { type Consumed, JSON_BODY } from './consumer.js';
 import { RENEW_EVERY_MS, RENEW_WITHIN_MS } from './consumer-limits.js';
-import { isPassing, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
+import { isPaxmeshError, isTransient, newHistory, PaxmeshError } from './errors.js';
 import { parse } from './exchange.js';
 import type { LoggedValue } from './follow.js';
 import { randomText } from './idempotency-keys.js';
@@ -177,7 +177,7 @@ export class Loan {
       await this.#requests.send(request, { timeoutMs: RENEWAL_MS, signal });
       if (!signal.aborted) this.#confirmed(sentAt);
     } catch (error) {
-      if (signal.aborted || isPassing(error)) return;
+      if (signal.aborted || isTransient(error)) return;
       this.#stopRenewals();
       this.#lose('has ended');
     }

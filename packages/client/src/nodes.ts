@@ -1,7 +1,7 @@
 // The nodes of a cluster. Requests go to the group's master if the client knows it, because another node would have to
 // forward them, and to the next node if one cannot serve them. If no node from the options answers, the client tries
 // the other members.
-import { isAboutNode, isForeign, isOutage, isPassing, isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
+import { isAboutNode, isForeign, isOutage, isPaxmeshError, isTransient, newHistory, PaxmeshError } from './errors.js';
 import { type Answer, exchange, type Fetch, jsonIn, type Line, stream } from './exchange.js';
 import { MemberList } from './member-list.js';
 import { encodeName } from './options.js';
@@ -191,7 +191,7 @@ export class Nodes {
     try {
       const replies = read(await this.exchange(request, timeoutMs, wholeMs));
       const failed = replies.find((reply) => isOutage(reply) || isAboutNode(reply));
-      if (isPassing(failed)) this.#lastOutage = failed;
+      if (isTransient(failed)) this.#lastOutage = failed;
       if (failed !== undefined) this.leave(url);
       return replies;
     } catch (error) {
@@ -210,7 +210,7 @@ export class Nodes {
 
   /** Called when a request to `url` for the history `gid` has failed. */
   #failed(url: string, gid: string | null, error: unknown): void {
-    if (isPassing(error)) this.#lastOutage = error;
+    if (isTransient(error)) this.#lastOutage = error;
     this.#checkCluster(url, error);
     this.#switchHistory(newHistory(error), gid);
     if (!isPaxmeshError(error) || error.status === null || isForeign(error)) return;
@@ -287,7 +287,7 @@ export class Nodes {
       isCut &&= silenceMs === undefined;
     } catch (error) {
       this.#failed(index, gid, error);
-      isCut &&= newHistory(error) === null && (silenceMs === undefined || isPassing(error) || isAboutNode(error));
+      isCut &&= newHistory(error) === null && (silenceMs === undefined || isTransient(error) || isAboutNode(error));
       throw error;
     } finally {
       endWait?.();

@@ -1,4 +1,4 @@
-import { isPassing, isPaxmeshError } from './errors.js';
+import { isPaxmeshError, isTransient } from './errors.js';
 import { KeyValues } from './kv.js';
 import { type Loop, lineOf, runLocked } from './lead.js';
 import type { Lock } from './lock.js';
@@ -49,7 +49,7 @@ export async function once(
     };
     const what = `once ${name}`;
     const failed: Loop['failed'] = ({ error, hasRun, pauseMs }) => {
-      if (!hasRun || !isPassing(error)) throw error;
+      if (!hasRun || !isTransient(error)) throw error;
       if (pauseMs === REPORTED_PAUSE_MS) warn(`${what} keeps failing: ${lineOf(error)}`);
     };
     return (

@@ -3,7 +3,7 @@
 //
 // The rule is: wait out what can fix itself, and give up on what needs a person. There are two kinds of errors:
 //
-// - A transient error (`isPassing`): no node is reachable, there's no quorum, a proxy sends its error page, and so on.
+// - A transient error (`isTransient`): no node is reachable, there's no quorum, a proxy sends its error page, and so on.
 // - A refusal (`isRefusal`): a node has rejected the request, for example because it doesn't know the token or the group.
 //
 //   error       when                                      `check` throws
@@ -23,9 +23,9 @@
 import {
   type ErrorCode,
   isOutage,
-  isPassing,
   isPaxmeshError,
   isPermanent,
+  isTransient,
   type PaxmeshError,
   reasonFor,
 } from './errors.js';
@@ -112,7 +112,7 @@ export class Retries {
 /** Returns true if a node has rejected the request for a reason that usually needs a person, such as a wrong token. */
 export function isRefusal(error: unknown): boolean {
   if (!isPaxmeshError(error) || isPaxmeshError(error, 'aborted', 'lock-lost')) return false;
-  return !isPassing(error) || isPermanent(error);
+  return !isTransient(error) || isPermanent(error);
 }
 
 /** `what` names the loop in its warning. With null, nothing is printed, because the app reports errors itself. */
