@@ -1,4 +1,15 @@
-// Lines for locks, first come, first served. They are replicated, so the cluster has one for each lock.
+// The FIFO wait queues of locks and semaphores. Waiters are rows of the replicated state, so requests are served in the same
+// order whichever nodes they wait on. The queues themselves are an index of those rows, which each node maintains for itself.
+//
+// A waiter is in one of three states:
+//
+// - queued: `key` is set and `offered` is null. It can get an offer until its wait ends.
+// - offered: a lock is reserved for it, which the second command of its request accepts.
+// - parked: `key` is null, because its request has ended. It's skipped, but keeps its `number` for WAITER_KEPT_MS, so that a
+//   client can wait for longer than one request lasts without losing its position.
+//
+// Each lock has a queue, and so has each semaphore. A slot such as `gpu/0` is wanted by both its own queue and that of `gpu`, so
+// `waiting` merges the two by number.
 import type { InstanceId, Millis } from '../../core/ids.js';
 import type { Counters } from '../../state/tables/counters.js';
 import { Entries, type Entry } from '../../state/tables/entries.js';
@@ -13,12 +24,12 @@ export interface Waiter extends Entry {
   readonly lock: string;
   /** Number of slots of a semaphore, any of which will do, or null for the lock itself. */
   readonly slots: number | null;
-  /** A later request with the same name inherits this position in line. */
+  /** A later request with the same name inherits this position in the queue. */
   readonly waiter: string;
   readonly owner: string;
   /** Idempotency key of the request that waits, or null if the position is kept for a later request. */
   readonly key: string | null;
-  /** The instance in which this request came. */
+  /** The instance in which the current request was queued. */
   readonly since: InstanceId;
   /** The lock that was offered when this waiter's turn came. */
   readonly offered: Pick<LockHolder, 'name' | 'fence'> | null;
@@ -26,8 +37,8 @@ export interface Waiter extends Entry {
   readonly expiresAtMs: Millis;
 }
 
-/** Maximum number of waiters. Further requests are refused. */
-export const LINE_MAX = 100_000;
+/** Maximum number of waiters for all locks of a group together. Further requests are refused. */
+export const WAITERS_MAX = 100_000;
 /** How long a waiter keeps its position after its wait has ended or its connection was cut. */
 export const WAITER_KEPT_MS = 10_000;
 /** Maximum number of waiters to inspect when a lock has expired. */
@@ -57,13 +68,16 @@ const WAITER_FORMAT = new RowFormat<Waiter>({
   expiresAtMs: null,
 });
 
-export class LockLine {
+export class WaitQueues {
   readonly entries: Entries<Waiter>;
-  /** Changes when a waiting request may have to be answered. Each node counts for itself. */
-  ends = 0;
+  /**
+   * Incremented when a change or the removal of an existing waiter is applied. While it stays the same, no waiter has received an
+   * offer or lost its request, so waiting requests needn't look theirs up. It isn't replicated, and differs between nodes.
+   */
+  changeCount = 0;
   readonly #numbers: Counters;
-  /** Waiters by lock or semaphore. See `lineOf` for the keys. */
-  readonly #lines = new Map<string, SortedList<Waiter>>();
+  /** Waiters by lock or semaphore. See `queueKeyOf` for the keys. */
+  readonly #queues = new Map<string, SortedList<Waiter>>();
   readonly #byKey = new Map<string, string>();
 
   constructor(tables: Tables, numbers: Counters) {
@@ -74,7 +88,7 @@ export class LockLine {
       blank: BLANK,
       onChange: (former, next, name) => this.#onChange(former, next, name),
       onCommit: (former) => {
-        if (former !== undefined) this.ends += 1;
+        if (former !== undefined) this.changeCount += 1;
       },
     });
   }
@@ -82,23 +96,23 @@ export class LockLine {
   #onChange(former: Waiter | undefined, next: Waiter | undefined, name: string): void {
     if (former?.key != null && this.#byKey.get(former.key) === name) this.#byKey.delete(former.key);
     if (next?.key != null) this.#byKey.set(next.key, name);
-    const [left, joined] = [former && lineOf(former), next && lineOf(next)];
+    const [left, joined] = [former && queueKeyOf(former), next && queueKeyOf(next)];
     if (left !== joined && left !== undefined) this.#replace(left, former, undefined);
     if (joined !== undefined) this.#replace(joined, left === joined ? former : undefined, next);
   }
 
-  #replace(line: string, former: Waiter | undefined, next: Waiter | undefined): void {
-    let waiters = this.#lines.get(line);
+  #replace(key: string, former: Waiter | undefined, next: Waiter | undefined): void {
+    let waiters = this.#queues.get(key);
     if (waiters === undefined) {
       waiters = new SortedList<Waiter>((one, other) => one.number - other.number);
-      this.#lines.set(line, waiters);
+      this.#queues.set(key, waiters);
     }
-    waiters.replace(former && isInLine(former) ? former : undefined, next && isInLine(next) ? next : undefined);
-    if (waiters.size === 0) this.#lines.delete(line);
+    waiters.replace(former && isQueued(former) ? former : undefined, next && isQueued(next) ? next : undefined);
+    if (waiters.size === 0) this.#queues.delete(key);
   }
 
   get isFull(): boolean {
-    return this.entries.table.size >= LINE_MAX;
+    return this.entries.table.size >= WAITERS_MAX;
   }
 
   /** Returns the waiter with this name, even if its wait has ended. */
@@ -112,11 +126,11 @@ export class LockLine {
     return name === undefined ? undefined : this.entries.get(name, timeMs);
   }
 
-  /** Returns those who wait for a lock, the next one first. */
+  /** Yields the waiters to which this lock can be offered, in queue order. */
   *waiting(lock: string, timeMs: Millis): Generator<Waiter, void> {
     const [name, slot] = semaphoreOf(lock);
-    const own = this.#lines.get(lineOf({ lock, slots: null }));
-    const shared = name === null ? undefined : this.#lines.get(lineOf({ lock: name, slots: slot + 1 }));
+    const own = this.#queues.get(queueKeyOf({ lock, slots: null }));
+    const shared = name === null ? undefined : this.#queues.get(queueKeyOf({ lock: name, slots: slot + 1 }));
     const ofSemaphore = shared === undefined ? [] : waitersForSlot(shared, slot);
     for (const each of own === undefined ? ofSemaphore : merged(own, ofSemaphore)) {
       if (isWaiting(each, timeMs)) yield each;
@@ -128,7 +142,7 @@ export class LockLine {
     return undefined;
   }
 
-  /** Returns owners who wait for a lock, the next one first. */
+  /** Returns the owners of a lock's first waiters, in queue order. */
   ownersOf(lock: string, timeMs: Millis, ownersMax: number): readonly string[] {
     const owners: string[] = [];
     for (const { owner } of this.waiting(lock, timeMs)) {
@@ -147,7 +161,7 @@ export class LockLine {
     this.entries.set(nameOf(waiter), undefined);
   }
 
-  /** Moves an owner's waiters to the end of the line. */
+  /** Moves an owner's waiters to the end of the queue, unless no other owner waits behind them. */
   moveBack(lock: string, owner: string, timeMs: Millis): void {
     const own: Waiter[] = [];
     let isAhead = false;
@@ -162,17 +176,17 @@ export class LockLine {
   }
 }
 
-/** Returns whether its turn can still come. */
+/** Returns whether the waiter is queued and its wait hasn't timed out. */
 export function isWaiting(waiter: Waiter, timeMs: Millis): boolean {
-  return isInLine(waiter) && waiter.expiresAtMs - WAITER_KEPT_MS > timeMs;
+  return isQueued(waiter) && waiter.expiresAtMs - WAITER_KEPT_MS > timeMs;
 }
 
-function isInLine({ key, offered }: Waiter): boolean {
+function isQueued({ key, offered }: Waiter): boolean {
   return key !== null && offered === null;
 }
 
 /** Both kinds of keys have a prefix, so that no name of a lock can select the waiters of a semaphore. */
-function lineOf({ lock, slots }: Pick<Waiter, 'lock' | 'slots'>): string {
+function queueKeyOf({ lock, slots }: Pick<Waiter, 'lock' | 'slots'>): string {
   return slots === null ? `lock ${lock}` : `semaphore ${lock}`;
 }
 
@@ -183,10 +197,11 @@ function semaphoreOf(lock: string): [name: string | null, slot: number] {
 }
 
 /** Requests for the same semaphore can ask for different numbers of slots. */
-function* waitersForSlot(line: Iterable<Waiter>, slot: number): Generator<Waiter, void> {
-  for (const each of line) if ((each.slots ?? 0) > slot) yield each;
+function* waitersForSlot(queue: Iterable<Waiter>, slot: number): Generator<Waiter, void> {
+  for (const each of queue) if ((each.slots ?? 0) > slot) yield each;
 }
 
+/** Merges two sequences that are sorted by number. */
 function* merged(one: Iterable<Waiter>, other: Iterable<Waiter>): Generator<Waiter, void> {
   const others = other[Symbol.iterator]();
   let next = others.next();
