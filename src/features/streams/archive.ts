@@ -1,4 +1,5 @@
-// The commands of `$archive`, and the rows that say where the moved values of streams are. state/stream-archive.ts explains the design.
+// The commands of `$archive`, and the rows that say where the moved values of streams are. state/stream-archive.ts explains the
+// design.
 import { BadCommand } from '../../base/checks.js';
 import type { InstanceId } from '../../core/ids.js';
 import type {
@@ -38,7 +39,10 @@ export interface ArchivedStreams extends Pick<StreamArchive, 'diedAt'> {
   cutAt(stream: string): InstanceId;
 }
 
-/** The archive is empty if `end` is 0. The row stays then, so that an old move can't mistake a later archive for its basis. */
+/**
+ * The range of ids that the archive covers, with `end` 0 if it's empty. The row is never removed, because `changedAt` would go
+ * back to 0, and an outdated move that was prepared on the first empty archive would be accepted.
+ */
 interface Head extends IdRange {
   readonly changedAt: InstanceId;
 }
@@ -66,7 +70,7 @@ const PAGES = {
 
 export class Archive implements BuiltInMachine<Move>, StreamArchive {
   bytes = 0;
-  /** These two follow the rows of the streams. */
+  /** Streams updates this and `lastCutAt` whenever a change of a stream's row is applied. */
   liveBytes = 0;
   lastCutAt: InstanceId = -1;
   readonly diedAt: StreamArchive['diedAt'];
@@ -139,7 +143,10 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
     return page?.end ?? this.#head.first;
   }
 
-  /** This takes no command, so it also works on a full store. A reader that needs a dropped page gets a gap, as it does in the log. */
+  /**
+   * Drops the pages before the oldest live value, or all pages unless `keepStreams` is set. This needs no command, so it also
+   * works on a full store. A reader that needs a dropped page gets a gap, as it does in a trimmed log.
+   */
   expire(instance: InstanceId, keepStreams: boolean): void {
     const { range } = this;
     if (range === null) return;
@@ -172,7 +179,8 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
   run(given: Move, { instance }: WriteContext): Applied {
     const { first, end } = rangeOfPage(given.page);
     if (given.basis !== this.changedAt) return outdated('the archive has changed since this move was prepared');
-    // The log might be trimmed up to the oldest value by now, and it must continue where the archive ends.
+    // Without an archive, the log might already be trimmed up to the oldest live value. A new archive that ended before that
+    // value could leave a gap between itself and the log.
     if (this.range === null && end <= this.#oldestValue) return outdated('these values were deleted in the meantime');
     const { move, pieces } = this.#withoutDead(given);
     const dropped = this.#describe(move.dropped, end);
@@ -201,7 +209,11 @@ export class Archive implements BuiltInMachine<Move>, StreamArchive {
     return { move: { ...move, page, dropped: [...move.dropped, ...late.values()] }, pieces: live };
   }
 
-  /** Every reader could still get the values that leave the log. Pages only show dead values to those that began before the deletion. */
+  /**
+   * Adds `shownThrough` to each dropped value: a consumer that started after that instance wouldn't have received the value
+   * anyway. The original instances show dead values to every reader, but pages only show them to readers that started before the
+   * deletion.
+   */
   #describe(dropped: readonly DroppedValue[], end: InstanceId): DroppedValues {
     const isFromPages = end <= this.#head.end;
     return dropped.map(([stream, instance, place]) => {
