@@ -16,9 +16,9 @@ interface InstanceChanges {
   characters: number;
 }
 
-/** Above this size, the oldest half is dropped. A node can pass a lower limit. */
+/** Above this size, the oldest half is dropped. A node can pass its own limit. */
 const CHARACTERS_MAX = 32 * 1024 * 1024;
-/** Counted for each change besides its key and value, so that there are at most 20,000. */
+/** Overhead that is counted for each change besides its key and value, which limits their number to about 20,000. */
 const CHANGE_CHARACTERS = 1600;
 
 export class KeyChanges {
@@ -55,7 +55,7 @@ export class KeyChanges {
     return this.#instances.slice(first).flatMap(({ byKey }) => [...byKey.values()]);
   }
 
-  /** Called when a snapshot has replaced the state after this instance. */
+  /** Forgets all changes, and records only those of later instances. Called when a checkpoint replaces the state. */
   beginAfter(instance: InstanceId): void {
     this.#instances = [];
     this.#characters = 0;
