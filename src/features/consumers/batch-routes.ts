@@ -145,7 +145,7 @@ async function lend(lenders: Lenders, pages: SharedPages, request: FastifyReques
   const isStream = headers.accept?.includes('text/event-stream') === true;
   let hasLeft = false;
   reply.raw.once('close', () => (hasLeft = true));
-  // A request that has waited checks its token again, as reads do, and not even an error may get past that.
+  // The token might be removed during the wait, so check it again. Its refusal also replaces errors, which could reveal state.
   const { lender, loan } = await borrow(lenders, request, reply).catch((error: unknown) => {
     throw server.tokenRefusal(request) ?? error;
   });
@@ -179,7 +179,9 @@ async function lend(lenders: Lenders, pages: SharedPages, request: FastifyReques
   }
 }
 
-/** Waits up to `waitMs` for a partition. Throws key-not-found and precondition-failed, and catching-up if this node doesn't lend. */
+/**
+ * Waits up to `waitMs` for a partition. Throws key-not-found and precondition-failed, and catching-up if this node doesn't lend.
+ */
 function borrow(lenders: Lenders, request: FastifyRequest, reply: FastifyReply) {
   const { group, server, raw } = request;
   const { loan: id = null, worker = null, waitMs = 0 } = request.query as Query;
@@ -205,7 +207,7 @@ async function* eventsOf(unsent: Buffer, loan: Loan, sent: () => void) {
   while (!(await loan.endsWithin(RENEW_EVERY_MS))) yield ':\n\n';
 }
 
-/** If the failure can't be committed, the next caller gets the same batch without it. */
+/** Returns the function that proposes `fail` for an abandoned batch. If that can't be committed, the attempt isn't counted. */
 function recorderOf({ first, isOneTransaction, cursor }: ReadBatch, request: FastifyRequest): RecordFailure {
   const { group, log, server } = request;
   const batch = { op: 'fail', name: nameOf(request), cursor, ...first, isOneTransaction, divide: false };
@@ -249,7 +251,7 @@ function isUnreadable(error: unknown): error is PaxmeshError {
   return error instanceof PaxmeshError && (error.code === 'instance-trimmed' || error.code === 'instance-lost');
 }
 
-/** Adds the way out. Only a reset from `next` leaves the other partitions where they are. */
+/** Adds how to reset the consumer to the message. Only a reset from `next` leaves the other partitions where they are. */
 function explained({ code, message, details }: PaxmeshError, { name, index, partitionCount }: Partition): PaxmeshError {
   const from = code === 'instance-lost' ? details['next'] : 'next';
   const what = partitionCount === 1 ? `the consumer ${name}` : `partition ${index} of the consumer ${name}`;

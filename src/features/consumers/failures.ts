@@ -1,8 +1,8 @@
-// How a partition finds the value that makes its batches fail. It's a binary search whose state is in the partition's row, so all processes
-// share one search, which continues even if the bad value crashes them.
+// How a partition finds the value that makes its batches fail. It's a binary search whose state is in the partition's row, so all
+// processes share one search, which continues even if the bad value crashes them.
 //
-// `suspects` is the number of upcoming values among which the bad one must be. The next batch gets half of them. A batch that is saved
-// leaves the other half as the suspects, and one that fails becomes the suspects itself:
+// `suspects` is the number of upcoming values among which the bad one must be. The next batch gets half of them. A batch that is
+// saved leaves the other half as the suspects, and one that fails becomes the suspects itself:
 //
 //   values     1 2 3 4 5 6 7 8     suspects
 //   fails      1 2 3 4 5 6 7 8     8
@@ -11,15 +11,16 @@
 //   is saved           5           1
 //   fails                6         1, and this is its first attempt
 //
-// So the values before the bad one are saved, and the failure names the right value. There are no pauses until then, because nothing has
-// been tried twice in the same form. If the error wasn't caused by a value, all the halves are saved, and batches are full again.
+// So the values before the bad one are saved, and the failure names the right value. There are no pauses until then, because
+// nothing has been tried twice in the same form. If the error wasn't caused by a value, all the halves are saved, and batches are
+// full again.
 //
-// The search treats the values of a transaction as one, so that a short outage doesn't show half of a transfer in the results. It only
-// divides them when they have failed ATTEMPTS times together, or when the caller asks for that.
+// The search treats the values of a transaction as one, so that a short outage doesn't show half of a transfer in the results. It
+// only divides them when they have failed ATTEMPTS times together, or when the caller asks for that.
 //
-// A crash takes down all batches of its process, so the lender can't tell which one caused it. Such attempts are shown and cause pauses like
-// any others, but they only count against a value once it has also died CRASHES_MIN times in a process that had nothing else. lender.ts
-// arranges those attempts.
+// A crash takes down all batches of its process, so the lender can't tell which one caused it. Such attempts are shown and cause
+// pauses like any others, but they only count against a value once it has also died CRASHES_MIN times in a process that had
+// nothing else. lender.ts arranges those attempts.
 import { ATTEMPTS, CRASHES_MIN } from '../../../packages/client/src/consumer-limits.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 
@@ -47,7 +48,9 @@ export interface FirstValue {
 export interface Failure extends FirstValue {
   /** The number of values in the batch. */
   readonly size: number;
-  /** How often the next value has failed alone, or the next transaction as a whole. It's 0 while batches are still being halved. */
+  /**
+   * How often the next value has failed alone, or the next transaction as a whole. It's 0 while batches are still being halved.
+   */
   readonly attempts: number;
   /** How many of the last attempts in a row have ended without a report from the caller. */
   readonly abandoned: number;
@@ -62,7 +65,7 @@ export interface Search {
   readonly suspects: number;
   /** Whether a batch of the suspects can end in the middle of a transaction. */
   readonly isDivided: boolean;
-  /** Null if values were saved since the last one. */
+  /** The last failure, or null if values were saved since. */
   readonly failure: Failure | null;
 }
 
@@ -73,7 +76,7 @@ export interface FailedBatch extends FirstValue {
   readonly isOneTransaction: boolean;
   /** Whether the caller wants that transaction to be divided now. */
   readonly divide: boolean;
-  /** Whether its process has vanished with other batches, too. */
+  /** Whether the process that vanished also had other batches during this loan. */
   readonly isShared: boolean;
 }
 
@@ -86,7 +89,7 @@ export const NO_SEARCH: Search = { suspects: 0, isDivided: false, failure: null 
 export function afterFailure(search: Search, batch: FailedBatch, size: number, wallMs: Millis): Search {
   const { instanceId, index, stream, revision, cause, error, isOneTransaction, divide, isShared } = batch;
   const last = search.failure?.size === size ? search.failure : NO_ATTEMPTS;
-  // A batch that lives to report an error has probably not caused the crashes that it has shared.
+  // If the caller survived this batch and reported an error, the earlier shared crashes were probably caused by another batch.
   const before = cause === 'error' ? attemptsAgainst(search, size) : last;
   const isExhausted = divide || (!isShared && before.attempts + 1 >= ATTEMPTS);
   const isDivided = search.isDivided || (size > 1 && isOneTransaction && isExhausted);
@@ -98,7 +101,10 @@ export function afterFailure(search: Search, batch: FailedBatch, size: number, w
   return { suspects: size, isDivided, failure };
 }
 
-/** Returns the attempts that count against the next batch if it has this size. Those of a transaction aren't those of its first value. */
+/**
+ * Returns the attempts that count against the next batch if it has this size. Those of a transaction aren't those of its first
+ * value.
+ */
 export function attemptsAgainst({ failure }: Search, size: number): Attempts {
   if (failure?.size !== size) return NO_ATTEMPTS;
   const { attempts, abandoned, shared } = failure;

@@ -1,29 +1,32 @@
 // Lends the next batch of each partition of a consumer to one caller at a time, as SQS and JetStream do with their messages.
 //
-// A loan only avoids double work. The writes of a batch are exact without it, because its cursor can only be saved once. So loans are
-// only in the memory of one node (see lending-node.ts), waiting callers cause no commits, and if that node dies, another one starts with no
-// loans at all. The worst that happens then is that a running batch is handled twice, and saved once.
+// A loan only avoids double work. The writes of a batch are applied exactly once without it, because its cursor can only be saved
+// once. So loans are only in the memory of one node (see lending-node.ts), waiting callers cause no commits, and if that node
+// dies, another one starts with no loans at all. The worst that happens then is that a running batch is handled twice, and saved
+// once.
 //
 // A loan ends in one of three ways:
 //
-// 1. The partition's ETag changes, because the batch was saved, has failed or was reset. The lender sees that in its own copy of the state,
-//    so the caller can send those commands to any node.
+// 1. The partition's ETag changes, because the batch was saved, has failed or was reset. The lender sees that in its own copy of
+//    the state, so the caller can send those commands to any node.
 // 2. It's returned, or this node stops lending. The next caller gets the same values, and nothing is recorded.
-// 3. The caller abandons it: its connection closes, its renewals stop, or `lendMs` passes. The lender then records a failure in its place,
-//    because the batch might have crashed it. The partition stays reserved until that's committed, so the next caller gets a smaller batch.
+// 3. The caller abandons it: its connection closes, its renewals stop, or `lendMs` passes. The lender then records a failure in
+//    its place, because the batch might have crashed it. The partition stays reserved until that's committed, so the next caller
+//    gets a smaller batch.
 //
-// A failure that is recorded wrongly brings a good value one step closer to being set aside, so the third case needs evidence that the caller
-// is gone, and not the way to it. It doesn't count if this node was paused or has lost its majority, or if a node that had passed the
-// request on has disappeared. Proxies also close connections, so a caller whose loan has an id gets a moment to renew it over a new one.
+// A failure that is recorded wrongly brings a good value one step closer to being set aside, so the third case needs evidence
+// that the caller itself has failed, and not the path to it. It doesn't count if this node was paused or has lost its majority,
+// or if a node that had passed the request on has disappeared. Proxies also close connections, so a caller whose loan has an id
+// gets a moment to renew it over a new one.
 //
-// A crash also takes down the other batches of its process, and after a restart they would all be lent together again. So a failure says
-// whether its loan has overlapped with others, and a batch that keeps dying with others gets an exclusive loan. The partition is first claimed
-// for one process, which gets no new batches of any consumer from then on. The loan begins when that process has finished the ones it has,
-// however long they take, because an attempt beside them would prove nothing and might kill them again. That can outlast a request, so a
-// claim belongs to the process, and lasts for as long as it keeps asking.
+// A crash also takes down the other batches of its process, and after a restart they would all be lent together again. So a
+// failure says whether its loan has overlapped with others, and a batch that keeps dying with others gets an exclusive loan. The
+// partition is first claimed for one process, which gets no new batches of any consumer from then on. The loan begins when that
+// process has finished the ones it has, however long they take, because an attempt beside them would prove nothing and might kill
+// them again. That can outlast a request, so a claim belongs to the process, and lasts for as long as it keeps asking.
 //
-// The lender only knows its own loans. It can't see what an earlier lender or another group's has lent, or code that outlives its batch.
-// That's why a single crash of a batch that ran alone isn't proof either.
+// The lender only knows its own loans. It can't see what an earlier lender or another group's has lent, or code that outlives its
+// batch. That's why a single crash of a batch that ran alone isn't proof either.
 import { clearTimeout, setTimeout } from 'node:timers';
 import { RENEW_WITHIN_MS } from '../../../packages/client/src/consumer-limits.js';
 import type { Millis, NodeId } from '../../core/ids.js';
@@ -42,7 +45,10 @@ const LATE_MS = 1000;
 const RECONNECT_MS = 400;
 /** How long a claim lasts after its process has last waited for it. */
 const CLAIM_MS = 2000;
-/** The ids of loans whose return has overtaken their request are kept up to these limits. The request can be stuck in a frozen node. */
+/**
+ * A caller can return a loan before its request for that loan arrives, for example if the request is stuck in a frozen node. The
+ * lender remembers such ids within these limits, so that the late request gets no batch.
+ */
 const RETURNED_MS = 600_000;
 const RETURNED_MAX = 1000;
 /** How long a partition that can't be read is left out, so that the others continue. */
@@ -80,7 +86,10 @@ export class Loan {
   /** When the caller counts as vanished, unless it renews the loan. */
   vanishesAt = Number.POSITIVE_INFINITY;
   hasHungUp = false;
-  /** This node was paused, and the caller might have given up on it. Renewals that arrive right after that can be older. */
+  /**
+   * Until this time, abandoning the loan isn't recorded as a failure, because this node was paused and the caller might have
+   * given up on it. A renewal doesn't end this period, because it might have been sent before the caller gave up.
+   */
   excusedUntil = Number.NEGATIVE_INFINITY;
   #hasEnded = false;
   #onEnd = (): void => undefined;
@@ -91,7 +100,9 @@ export class Loan {
     this.isExclusive = mustRunAlone(partition);
   }
 
-  /** Resolves with true as soon as another caller can get the partition, or with false after this time. Only one call can wait. */
+  /**
+   * Resolves with true as soon as another caller can get the partition, or with false after this time. Only one call can wait.
+   */
   endsWithin(ms: Millis): Promise<boolean> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, ms, false);
@@ -152,11 +163,13 @@ export interface LenderOptions {
   readonly workers: Workers;
   /** Fires when the node shuts down. */
   readonly closing: AbortSignal;
-  /** Called when it has nothing left to remember. It must not be used afterwards. */
+  /** Called when the lender has no waiters, loans or other state left. It must not be used afterwards. */
   readonly onIdle: () => void;
 }
 
-/** The loans of one consumer on this node. All decisions are made in `#check`, which runs after each event and at each deadline. */
+/**
+ * The loans of one consumer on this node. All decisions are made in `#check`, which runs after each event and at each deadline.
+ */
 export class Lender {
   readonly #options: LenderOptions;
   readonly #row: WatchedRow<Consumer | null>;
@@ -180,8 +193,8 @@ export class Lender {
   }
 
   /**
-   * Reserves the partition that is furthest behind, as soon as one has work and is free. Resolves with null after `waitMs`, when `signal`
-   * fires, if the consumer is deleted, or if this node stops lending. A loan must be passed to `begin` or `release`.
+   * Reserves the partition that is furthest behind, as soon as one has work and is free. Resolves with null after `waitMs`, when
+   * `signal` fires, if the consumer is deleted, or if this node stops lending. A loan must be passed to `begin` or `release`.
    */
   borrow(borrower: Borrower, signal: AbortSignal): Promise<Loan | null> {
     if (signal.aborted || (borrower.id !== null && this.#returned.delete(borrower.id))) return Promise.resolve(null);
@@ -198,7 +211,7 @@ export class Lender {
     this.#check();
     loan.terms = { lendMs, record };
     loan.expiresAt = this.#now + lendMs;
-    this.#heardOf(loan);
+    this.#recordRenewal(loan);
     if (lendMs < CHECK_MS) this.#check();
   }
 
@@ -208,7 +221,10 @@ export class Lender {
     this.#check();
   }
 
-  /** Ends a loan whose partition has lost values. Its callers would otherwise only get that error, because it's the furthest behind. */
+  /**
+   * Ends a loan whose partition has lost values, and pauses that partition if there are others. It stays the furthest behind, so
+   * it would otherwise be picked every time, and callers would get nothing but its error.
+   */
   releaseUnreadable(loan: Loan): void {
     const { partition } = loan;
     if (partition.partitionCount > 1)
@@ -222,7 +238,7 @@ export class Lender {
     if (this.#loans.get(partition.index) !== loan || loan.terms === null) return;
     loan.hasHungUp = true;
     loan.vanishesAt = this.#now + (borrower.id === null ? 0 : RECONNECT_MS);
-    // This is the only way in which a caller without an id can return a batch, so only a repeat looks like a crash.
+    // A caller without an id can only return a batch by hanging up, so only a second hang-up on that batch counts as a crash.
     if (borrower.id === null && this.#hangUps.get(partition.index) !== partition.etag) {
       this.#hangUps.set(partition.index, partition.etag);
       this.#end(loan);
@@ -234,11 +250,11 @@ export class Lender {
   renew(id: string): boolean {
     const loan = this.#loanWith(id);
     if (loan === undefined || loan.terms === null) return false;
-    this.#heardOf(loan);
+    this.#recordRenewal(loan);
     return true;
   }
 
-  /** Ends the loan or the wait with this id. Returns false if there is neither, and then refuses a request that was overtaken. */
+  /** Ends the loan or the wait with this id. If there is neither, remembers the id (RETURNED_MS) and returns false. */
   giveBack(id: string): boolean {
     const waiter = [...this.#waiters].find(({ borrower }) => borrower.id === id);
     const loan = this.#loanWith(id);
@@ -259,7 +275,7 @@ export class Lender {
     return [...this.#loans.values()].find(({ borrower }) => borrower.id === id);
   }
 
-  #heardOf(loan: Loan): void {
+  #recordRenewal(loan: Loan): void {
     if (loan.borrower.id !== null) loan.vanishesAt = this.#now + RENEW_WITHIN_MS;
     loan.hasHungUp = false;
   }
@@ -356,8 +372,8 @@ export class Lender {
   }
 
   /**
-   * A pause is measured from when this lender saw the failure, because the failure's own time is from another clock. That time only helps
-   * with failures that are older than the lender.
+   * A pause is measured from when this lender saw the failure, because the failure's own time is from another clock. That time
+   * only helps with failures that are older than the lender.
    */
   #updatePauses(partitions: readonly Partition[], now: Millis): void {
     for (const [index, { state }] of this.#pauses) {

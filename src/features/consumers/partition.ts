@@ -6,8 +6,9 @@ import type { Definition } from './filters.js';
 export interface Position {
   readonly instance: InstanceId;
   /**
-   * How many values of that instance the partition has passed. An index can't say that, because values share it. For streams, this counts
-   * all that the instance originally had (PlacedValue), because deleted ones can leave it between two batches.
+   * How many values of that instance the partition has passed. A command's index wouldn't do, because all values of a transaction
+   * share it. For streams, this counts the values that the instance originally had (PlacedValue), because a move can drop deleted
+   * ones between two batches.
    */
   readonly handled: number;
   /** The time of that instance or of an earlier one, in milliseconds since 1970. With it, the lag needs no read of the log. */
@@ -16,7 +17,7 @@ export interface Position {
 
 /** The row of a partition. */
 export interface Progress extends Position, Search {
-  /** No later instance has a value for it. */
+  /** The last instance that can have a value for this partition. The partition is idle once its position is beyond it. */
   readonly last: InstanceId;
   /** The instance in which it was created or last reset. A reset from `next` doesn't change it. */
   readonly startedAt: InstanceId;

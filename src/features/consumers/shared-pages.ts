@@ -1,11 +1,12 @@
 // Lets the partitions of a consumer share their reads of the log.
 //
-// The log isn't indexed by partition, so a partition has to read all of its consumer's values to find its own. Eight partitions would read
-// and decode a backlog eight times. Instead, a page is divided among all partitions when it's first read, and kept for a few seconds. The
-// lender always picks the partition that is furthest behind, so they stay close together, and the others soon ask for the same page.
+// The log isn't indexed by partition, so a partition has to read all of its consumer's values to find its own. Eight partitions
+// would read and decode a backlog eight times. Instead, a page is divided among all partitions when it's first read, and kept for
+// a few seconds. The lender always picks the partition that is furthest behind, so they stay close together, and the others soon
+// ask for the same page.
 //
-// This is only a cache. A partition that has fallen far behind reads the log again, and `nextBatch` checks afterwards that no value was
-// dropped, whether the page is fresh or not.
+// This is only a cache. A partition that has fallen far behind reads the log again, and `nextBatch` checks afterwards that no
+// value was dropped, whether the page is fresh or not.
 import { clearTimeout, setTimeout } from 'node:timers';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import type { InstanceView, ValueView } from '../../engine/views.js';
@@ -31,7 +32,7 @@ interface Page {
 
 type Read = () => Promise<Pick<PartitionPage, 'items' | 'next'>>;
 
-/** Also limits how long a value stays in memory after it was erased. */
+/** How long a page is cached. This also limits how long a value stays in memory after it was erased. */
 const KEPT_MS = 5000;
 /** Estimated memory of a page, and of a value without its bytes. */
 const PAGE_BYTES = 4096;

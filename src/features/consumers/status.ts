@@ -1,4 +1,6 @@
-// How far consumers are, and why they're stuck. This never reads the log, so it also works while their values can't be read.
+// Computes a consumer's status and metrics: its position, its lag, its failures, and whether values that it needs were trimmed.
+// This uses the consumer's rows and the log's bounds, but reads no instance, so it also works when the consumer's values are
+// lost.
 import { isoTime } from '../../base/iso-time.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import type { GroupApi } from '../../engine/api.js';
@@ -42,7 +44,7 @@ export function nextOf({ partitions }: Consumer, applied: InstanceId): InstanceI
   return oldestOf(partitions)?.instance ?? applied + 1;
 }
 
-/** It's at least 1 while there is work, even if the clock of the node that proposed the value is ahead. */
+/** Returns the age of the oldest position with work, or 0 if idle. It's at least 1 with work, even if clocks differ. */
 function lagMsOf({ partitions }: Consumer): Millis {
   return Math.max(0, ...partitions.filter(hasWork).map(({ wallMs }) => Math.max(1, Date.now() - wallMs)));
 }
