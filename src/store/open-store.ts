@@ -1,5 +1,21 @@
-// Creates a store from the setting PAXMESH_STORE (`embedded:DIR`, `redis://…` or `memory:`). The caller opens it. A
-// disk and its library are loaded on first use, so that a start does not wait for the others.
+// Creates a store from the setting PAXMESH_STORE (`embedded:DIR`, `redis://…` or `memory:`). The caller opens it.
+//
+// There is only one implementation of the engine's LogStore, and the setting merely selects the Disk below it. So crashes, damage
+// and lack of space are handled in one place, which the simulator runs too:
+//
+//     LogStore     SegmentStore (segments/segment-store.ts): records, variables and checkpoints of all groups
+//                      |
+//     Disk         FileDisk, RedisDisk (redis/redis-disk.ts) or MemoryDisk: named files of bytes, without knowledge of logs
+//
+// A disk and its library are loaded on first use, so that a start doesn't wait for the others.
+//
+// The invariants that every store keeps, and what goes wrong without them:
+//
+// 1. A finished commit survives a crash, unless the operator has allowed an unsafe store. Otherwise a node could forget a vote
+//    that it has reported, and two values could be chosen at one instance.
+// 2. Only one process at a time can write to a store. A directory is locked against a second one, and in Redis the newest owner
+//    fences the previous one. Otherwise two processes could vote differently as the same node.
+// 3. A node doesn't take over the Redis keys of another cluster (cluster-identity.ts), which would mix two logs.
 import type { NodeId } from '../core/ids.js';
 import { StoreUnusable } from '../engine/errors.js';
 import type { LogStore } from '../engine/log-store.js';

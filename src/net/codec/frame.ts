@@ -1,9 +1,16 @@
-// A frame is one WebSocket message on an open link. It contains many (group, message) pairs and one sequence number.
+// The wire format between nodes. A frame is one WebSocket message on an open link. It contains the messages of many groups, so that
+// one turn of the event loop usually costs one write and one MAC per peer. messages.ts has the format of each message.
 //
 //   sequence u53 | count u32 | (group, message) × count | mac, or crc32 if the link has no key
 //
-// Either covers every byte before it, including the sequence. A frame is decoded whole or throws MalformedBytes, except
-// that messages of unknown types are skipped.
+// The invariants, and what goes wrong without them:
+//
+// 1. The MAC or CRC covers every byte before it, and is checked before anything is parsed. Otherwise a damaged or forged byte
+//    could become a vote.
+// 2. Frames are numbered consecutively in each direction. Otherwise somebody on the path could replay, drop or reorder frames
+//    whose MACs are valid. The number is also a part of the MAC's nonce (`macOf`).
+// 3. A frame is decoded completely before any of its messages is delivered, or else throws MalformedBytes, which ends the link.
+//    Only messages of unknown types are skipped, because a later release might have added them.
 import { createCipheriv, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, MalformedBytes } from '../../base/bytes.js';
