@@ -11,6 +11,7 @@
 // Each lock has a queue, and so has each semaphore. A slot such as `gpu/0` is wanted by both its own queue and that of `gpu`, so
 // `waiting` merges the two by number.
 import type { InstanceId, Millis } from '../../core/ids.js';
+import { compareKeys } from '../../state/tables/compare-keys.js';
 import type { Counters } from '../../state/tables/counters.js';
 import { Entries, type Entry } from '../../state/tables/entries.js';
 import { RowFormat } from '../../state/tables/row-format.js';
@@ -68,6 +69,12 @@ const WAITER_FORMAT = new RowFormat<Waiter>({
   expiresAtMs: null,
 });
 
+/** A waiter's idempotency key, and the name of its row. */
+interface KeyedName {
+  readonly key: string;
+  readonly name: string;
+}
+
 export class WaitQueues {
   readonly entries: Entries<Waiter>;
   /**
@@ -78,7 +85,13 @@ export class WaitQueues {
   readonly #numbers: Counters;
   /** Waiters by lock or semaphore. See `queueKeyOf` for the keys. */
   readonly #queues = new Map<string, SortedList<Waiter>>();
-  readonly #byKey = new Map<string, string>();
+  /**
+   * A client can misuse one idempotency key for several waiters. This must list all of them, or the answer of `ofKey` would depend
+   * on the order in which a node got the rows, and the nodes would disagree on whether the key is decided.
+   */
+  readonly #byKey = new SortedList<KeyedName>(
+    (one, other) => compareKeys(one.key, other.key) || compareKeys(one.name, other.name),
+  );
 
   constructor(tables: Tables, numbers: Counters) {
     this.#numbers = numbers;
@@ -94,8 +107,8 @@ export class WaitQueues {
   }
 
   #onChange(former: Waiter | undefined, next: Waiter | undefined, name: string): void {
-    if (former?.key != null && this.#byKey.get(former.key) === name) this.#byKey.delete(former.key);
-    if (next?.key != null) this.#byKey.set(next.key, name);
+    if (former?.key != null) this.#byKey.remove({ key: former.key, name });
+    if (next?.key != null) this.#byKey.add({ key: next.key, name });
     const [left, joined] = [former && queueKeyOf(former), next && queueKeyOf(next)];
     if (left !== joined && left !== undefined) this.#replace(left, former, undefined);
     if (joined !== undefined) this.#replace(joined, left === joined ? former : undefined, next);
@@ -122,8 +135,12 @@ export class WaitQueues {
 
   /** Returns the waiter for the request with this idempotency key. */
   ofKey(key: string, timeMs: Millis): Waiter | undefined {
-    const name = this.#byKey.get(key);
-    return name === undefined ? undefined : this.entries.get(name, timeMs);
+    for (const each of this.#byKey.from((other) => compareKeys(other.key, key))) {
+      if (each.key !== key) break;
+      const waiter = this.entries.get(each.name, timeMs);
+      if (waiter !== undefined) return waiter;
+    }
+    return undefined;
   }
 
   /** Yields the waiters to which this lock can be offered, in queue order. */
