@@ -163,6 +163,28 @@ test('a restarted node does not offer its wrong state to a peer while it loads t
   assert.ok(!cluster.sent.some(({ from, message }) => from === 'b' && message.type === 'checkpoint-offer'));
 });
 
+test('a node stops sending its checkpoint when it finds out that its state is wrong', async () => {
+  const test = await Repairing.start((count) => count === 10);
+  const { cluster } = test;
+  test.cutOff();
+  await test.write(30);
+  await cluster.result(cluster.group('b').checkpoints.take());
+  const { instance, checksum, crc, bytes } = cluster.node('b').group('main')?.checkpoints.current ?? assert.fail();
+  const getsBlock = async () => {
+    const before = cluster.sent.length;
+    cluster.node('c').loop.send('b', 'main', { type: 'block-request', instance, checksum, crc, bytes, index: 0 });
+    await cluster.run(100);
+    return cluster.sent.slice(before).some(({ to, message }) => to === 'c' && message.type === 'block');
+  };
+  assert.ok(await getsBlock());
+  await test.write();
+  await cluster.until('b has found out', () => test.halted !== null);
+  assert.equal(await getsBlock(), false);
+  cluster.isLost = () => false;
+  await cluster.until('b has the state of the others', () => test.halted === null);
+  assert.equal(await getsBlock(), false);
+});
+
 test('a node that differs again and again waits longer before each repair', async () => {
   const test = await Repairing.start(() => true);
   const minutes: number[] = [];

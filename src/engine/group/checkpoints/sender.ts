@@ -74,6 +74,10 @@ export class CheckpointSender {
     return Array.from(this.#transfers.values(), ({ checkpoint }) => checkpoint);
   }
 
+  endAll(): void {
+    this.#transfers.clear();
+  }
+
   async #send(to: NodeId, transfer: Transfer, index: number): Promise<void> {
     const { store, id: group } = this.#group;
     const { name, instance, crc } = transfer.checkpoint;
@@ -109,7 +113,7 @@ export class CheckpointSender {
    */
   #endExpired(): void {
     const { clock, capacity } = this.#group;
-    if (capacity.isShort) this.#transfers.clear();
+    if (capacity.isShort) this.endAll();
     const now = clock.now();
     for (const [peer, { expiresAt }] of this.#transfers) if (now >= expiresAt) this.#transfers.delete(peer);
   }
