@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { describe, it } from 'node:test';
+import { describe, it, test } from 'node:test';
 import { PaxmeshError } from '../../src/engine/errors.js';
 import { committedOf, proposalStateOf } from '../../src/engine/group/proposals/answers.js';
 import type { CommandResult } from '../../src/engine/group/proposals/proposal.js';
@@ -44,20 +44,20 @@ describe('the answer to a proposal', () => {
     assert.deepEqual([first.replayed, again.replayed], [false, true]);
   });
 
-  it('has an unknown outcome if the refusal has left the idempotency key unused', () => {
-    const outcomeOf = (code: NotApplied['code']) =>
-      errorOf(() => committedOf([at(4, 1, { applied: false, code, reason: 'no' })])).forKey().outcome;
-    for (const code of ['overloaded', 'unknown-machine', 'needs-upgrade'] as const)
-      assert.equal(outcomeOf(code), 'unknown', code);
-    assert.equal(outcomeOf('lock-held'), 'none');
-  });
-
   it('has an unknown outcome when the first execution is inside an installed checkpoint', () => {
     const executed: CommandOutcome = { applied: false, code: 'duplicate', reason: 'proposed again' };
     const error = errorOf(() => committedOf([at(9, 0, executed)]));
     assert.deepEqual([error.code, error.status, error.outcome], ['proposal-timeout', 504, 'unknown']);
     assert.match(error.message, /was applied/);
   });
+});
+
+test('a refusal that leaves the idempotency key unused has an unknown outcome', () => {
+  const outcomeOf = (code: NotApplied['code']) =>
+    errorOf(() => committedOf([at(4, 1, { applied: false, code, reason: 'no' })])).forKey().outcome;
+  for (const code of ['overloaded', 'unknown-machine', 'needs-upgrade'] as const)
+    assert.equal(outcomeOf(code), 'unknown', code);
+  assert.equal(outcomeOf('lock-held'), 'none');
 });
 
 describe('the state of an idempotency key', () => {
