@@ -1,20 +1,16 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import { fail, print, works } from '../../scripts/program.js';
 import { accepted } from '../cluster/admin-requests.js';
-import { Cluster } from '../cluster/cluster.js';
+import type { Cluster } from '../cluster/cluster.js';
 import { paxmesh as command } from '../cluster/command.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
 import { clockFault, driftingClock } from './clocks.js';
 import { type Alert, Prometheus } from './prometheus.js';
 import { type Run, scenario } from './scenario.js';
-import { smallStore } from './small-store.js';
+import { startWithSmallStores } from './small-store.js';
 import { volumeFault } from './volume.js';
 
-const IDS = ['a', 'b', 'c'];
 const STORE_MEGABYTES = 400;
 const FILLER = 'x'.repeat(1_000_000);
 /** Longer than any of these alerts should take to fire or to end. */
@@ -111,16 +107,7 @@ minutes, because the alerts wait before they fire. Needs Linux, root, prometheus
   async run(_options, run) {
     const obstacle = works('prometheus') ? (clockFault() ?? volumeFault()) : 'prometheus is missing';
     if (obstacle !== null) fail(`this scenario needs Linux, root, prometheus and faketime: ${obstacle}`);
-    const directory = mkdtempSync(join(tmpdir(), 'paxmesh-alerts-'));
-    run.use({ directories: [], close: () => rmSync(directory, { recursive: true, force: true }) });
-    const urls = new Map<string, string>();
-    for (const id of IDS) {
-      const store = await smallStore('embedded', join(directory, id), STORE_MEGABYTES);
-      run.use({ directories: [], close: () => store.close() });
-      urls.set(id, store.url);
-    }
-    const cluster = await Cluster.start({ envOf: (id) => ({ PAXMESH_STORE: urls.get(id) ?? '' }) });
-    run.use({ directories: [cluster.directory], close: () => cluster.close() });
+    const cluster = await startWithSmallStores(run, { kind: 'embedded', nodes: 3, megabytes: STORE_MEGABYTES });
     const prometheus = await Prometheus.start(cluster.directory, cluster.urls);
     run.use({ directories: [], close: () => prometheus.close() });
     for (const _ of run.rounds()) for (const incident of INCIDENTS) await check(incident, cluster, prometheus, run);

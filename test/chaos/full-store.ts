@@ -1,12 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { Random } from '../../src/core/random.js';
-import { Cluster } from '../cluster/cluster.js';
 import { eventually, type NodeProcess, pause } from '../cluster/node-process.js';
 import { type Run, scenario } from './scenario.js';
-import { smallStore } from './small-store.js';
+import { startWithSmallStores } from './small-store.js';
 
 /** A node that starts on a busy machine may take long. */
 const TIMEOUT_MS = 10 * 60_000;
@@ -18,16 +14,7 @@ it overwrites a few keys, which must never fill the store. Each key must have th
 tmpfs of 100 MB, which needs root, or a Redis server with a maxmemory of 24 MB.`,
   defaults: { seed: 1, minutes: 5, store: 'embedded', servers: 3, megabytes: undefined, valueKb: 100 },
   async run({ seed, store: kind, servers, megabytes = kind === 'redis' ? 24 : 100, valueKb }, run) {
-    const directory = mkdtempSync(join(tmpdir(), 'paxmesh-full-'));
-    run.use({ directories: [], close: () => rmSync(directory, { recursive: true, force: true }) });
-    const urls = new Map<string, string>();
-    for (const id of 'abcdefg'.slice(0, servers)) {
-      const store = await smallStore(kind, join(directory, id), megabytes);
-      run.use({ directories: [], close: () => store.close() });
-      urls.set(id, store.url);
-    }
-    const cluster = await Cluster.start({ nodes: urls.size, envOf: (id) => ({ PAXMESH_STORE: urls.get(id) ?? '' }) });
-    run.use({ directories: [cluster.directory], close: () => cluster.close() });
+    const cluster = await startWithSmallStores(run, { kind, nodes: servers, megabytes });
     const trial = new Trial(run, cluster.nodes, new Random(seed), valueKb * 1000);
     for (const _ of run.rounds()) await trial.round();
   },

@@ -1,8 +1,11 @@
 // A store of a given size for one node: a tmpfs, which needs Linux and root, or a Redis server with `maxmemory`.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Cluster } from '../cluster/cluster.js';
 import { RedisServer } from '../redis-server.js';
+import type { Run } from './scenario.js';
 import type { StoreKind } from './stores.js';
 
 export interface SmallStore {
@@ -13,6 +16,24 @@ export interface SmallStore {
   /** The node must have ended. */
   wipe(): Promise<void>;
   close(): Promise<void>;
+}
+
+/** Starts a cluster in which each node has its own small store. `run` closes the cluster and the stores. */
+export async function startWithSmallStores(
+  run: Run,
+  { kind, nodes, megabytes }: { readonly kind: StoreKind; readonly nodes: number; readonly megabytes: number },
+): Promise<Cluster> {
+  const directory = mkdtempSync(join(tmpdir(), 'paxmesh-small-stores-'));
+  run.use({ directories: [], close: () => rmSync(directory, { recursive: true, force: true }) });
+  const urls = new Map<string, string>();
+  for (const id of 'abcdefg'.slice(0, nodes)) {
+    const store = await smallStore(kind, join(directory, id), megabytes);
+    run.use({ directories: [], close: () => store.close() });
+    urls.set(id, store.url);
+  }
+  const cluster = await Cluster.start({ nodes: urls.size, envOf: (id) => ({ PAXMESH_STORE: urls.get(id) ?? '' }) });
+  run.use({ directories: [cluster.directory], close: () => cluster.close() });
+  return cluster;
 }
 
 /** `directory` must not exist yet. */
