@@ -150,7 +150,7 @@ export default fp<{ readonly config: Pick<AccessSettings, 'connectionsMax'> }>(
     const server = app.server as Server;
     const isSecure = 'setSecureContext' in server;
     server.on(isSecure ? 'secureConnection' : 'connection', (socket: Socket) => {
-      // The client may have waited as long as the process was paused, so its request may be outdated.
+      // The client might have been waiting throughout the process's pause, so its request could be outdated.
       if (app.node.isResuming) socket.destroy();
       else connections.opened(socket);
     });

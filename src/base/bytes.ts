@@ -19,7 +19,7 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 
 /**
  * Returns these bytes in a form that a cache can keep. Small buffers are parts of a shared one of several kilobytes, which stays in
- * memory as long as any of them does, so those are copied.
+ * memory while any of them is in use, so they're copied.
  */
 export function unpooled(bytes: Uint8Array): Buffer {
   if (2 * bytes.length >= bytes.buffer.byteLength) return asBuffer(bytes);

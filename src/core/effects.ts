@@ -52,7 +52,7 @@ export interface Entry {
   readonly checksum: number;
 }
 
-/** The outcome of a proposed value. Every `propose` is answered by exactly one of these, as long as the replica lives. */
+/** The outcome of a proposed value. Every `propose` is answered by exactly one of these, unless the replica is discarded first. */
 export type AttemptEnd =
   | { readonly type: 'chosen'; readonly id: ValueId; readonly instance: InstanceId }
   /** Another value was chosen at `instance`. This one will never be chosen, because it was proposed nowhere else. */

@@ -63,7 +63,7 @@ export class Proposer {
   #phase: Phase = IDLE;
   /** The host's value. It is proposed at the open instance and nowhere else. */
   #own: Value | null = null;
-  /** The ballot that a quorum has promised. Usable as long as this node's acceptor has promised it, too. */
+  /** The ballot that a quorum has promised. Usable while this node's acceptor has promised it, too. */
   #prepared: Ballot | null = null;
   /** The highest promise that has rejected a ballot of this node. */
   #highestRejection: Ballot = NO_BALLOT;

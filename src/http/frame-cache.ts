@@ -26,7 +26,7 @@ export class FrameCache {
    * them, because otherwise each client could hold its own copy.
    */
   readonly #inUse = new Map<string, WeakRef<Found>>();
-  /** Keeps what was found in memory as long as one of its frames. */
+  /** Keeps each result in memory while any of its frames is still referenced. */
   readonly #foundOf = new WeakMap<Frame, Found>();
   readonly #unused = new FinalizationRegistry<string>((key) => {
     if (this.#inUse.get(key)?.deref() === undefined) this.#inUse.delete(key);

@@ -1,5 +1,5 @@
-// Writes the log of a node. A full disk, or a pipe that nobody reads, must neither block nor end the node, so lines are dropped and
-// counted then. Pino's own destination throws the errors of a disk, and waits at the exit until the disk has room.
+// Writes a node's log. A full disk, or a pipe that isn't being read, must not block or crash the node, so in those cases lines are
+// dropped and counted. Pino's own destination throws on disk errors, and blocks on exit until the disk has space.
 import { write, writeSync } from 'node:fs';
 
 const WAITING_CHARACTERS_MAX = 1024 * 1024;

@@ -122,7 +122,7 @@ export interface OwnDatabase {
 
   /**
    * Called after the last command of each instance that had any for this machine. Must store everything that they changed,
-   * together with `instance`, in one write. That write can finish after this call has returned, as long as `apply`, `query` and
+   * together with `instance`, in one write. That write can finish after this call has returned, provided that `apply`, `query` and
    * `snapshot` already see its changes. Without this method, an instance has only one command for this machine, which `apply`
    * can store together with the instance.
    */

@@ -31,7 +31,7 @@
 //    is empty and the move's values were all deleted in the meantime, because the log might no longer continue where it ends.
 // 4. A page only has values that were live in the instance that has it. So once the log is trimmed past a deletion, no copy of
 //    the deleted values is left.
-// 5. Deleting a stream appends a tombstone to it, the "deletion mark". The last one counts as live for as long as the group
+// 5. Deleting a stream appends a tombstone to it, the "deletion mark". The last one counts as live while the group
 //    remembers the stream. Otherwise a client that lags would never learn of the deletion, and keep what it built from the
 //    stream. Marks don't hold the log, though: those before the oldest value are trimmed, and their reader gets a gap.
 // 6. A move that drops values tells the consumers that haven't handled them, in the same command

@@ -27,7 +27,7 @@ type Fault = (typeof FAULTS)[number];
 export const values = scenario({
   summary: 'causes every fault that has ever made a cluster lose values of its log',
   description: `Writes plain values and streams to two groups on three servers. One group trims its log all the time, and the other keeps all.
-Meanwhile servers are killed, get empty disks or are replaced one after the other, disks fill up, and the cluster is restored from
+During the writes, servers are killed, get empty disks or are replaced one after the other, disks fill up, and the cluster is restored from
 a backup. After each round, every server must return every acknowledged value that the retention keeps. A store is a tmpfs, which
 needs root, or a Redis server with maxmemory.`,
   defaults: { seed: 1, minutes: 10, thinkMs: 50, store: 'embedded' },

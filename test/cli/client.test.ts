@@ -59,7 +59,7 @@ describe('a client command', () => {
     }
   });
 
-  test('deletes without a key when the group has no room for one, but never adds without one', async () => {
+  test('deletes without an idempotency key when the group has no space for one, but never adds without one', async () => {
     const problem = { status: 503, code: 'overloaded', detail: FULL, outcome: 'unknown', attemptOutcome: 'none' };
     const url = await addressOf(
       nodeServer(({ headers }, response) => {

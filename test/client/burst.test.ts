@@ -1,4 +1,4 @@
-// Tests thousands of calls of one client at once while the master is killed.
+// Tests thousands of concurrent calls from one client while the master is killed.
 // only in test:all
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';

@@ -78,7 +78,7 @@ const REFUSED: readonly (readonly [string, object, RegExp])[] = [
   ['no id', { members: NODE.members }, /^paxmesh: node is missing/],
   ['an id with capitals', { ...NODE, node: 'A', urlAdvertised: 'http://127.0.0.1:1' }, /^paxmesh: node: "A"/],
   ['no address', { node: 'a', seeds: 'http://127.0.0.1:1' }, /^paxmesh: urlAdvertised is missing/],
-  ['nobody to join', { node: 'd', urlAdvertised: 'http://127.0.0.1:4', join: true }, /^paxmesh: join: true needs/],
+  ['no node to join', { node: 'd', urlAdvertised: 'http://127.0.0.1:4', join: true }, /^paxmesh: join: true needs/],
   ['an address with a path', { ...NODE, urlAdvertised: 'http://127.0.0.1:1/x' }, /^paxmesh: urlAdvertised must/],
   ['no address at all', { ...NODE, urlAdvertised: 'here' }, /^paxmesh: urlAdvertised must/],
   ['a lease that is too short', { ...NODE, leaseMs: 999 }, /^paxmesh: leaseMs: "999"/],

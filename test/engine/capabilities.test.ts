@@ -15,7 +15,7 @@ function of(ownLimit: number, voters: readonly string[]): { capabilities: Member
 describe('the capabilities of the members', () => {
   test('limit a value to what a majority of the voters takes', () => {
     const { capabilities } = of(20, ['a', 'b', 'c']);
-    assert.equal(capabilities.valueBytesMax, 20, 'nobody is connected');
+    assert.equal(capabilities.valueBytesMax, 20, 'no peer is connected');
     capabilities.connected('b', { valueBytesMax: 1 });
     assert.equal(capabilities.valueBytesMax, 1, 'c has never been connected');
     capabilities.connected('c', { valueBytesMax: 30 });

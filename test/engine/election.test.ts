@@ -41,7 +41,7 @@ async function succeeded({ cluster, ids, leaseMs }: Story, gone: NodeId, seed: n
     next = ids.find((id) => id !== gone && cluster.group(id).master.view().self) ?? null;
     return next === null;
   });
-  assert.ok(next !== null, `seed ${seed}: nobody holds the lease two leases (of ${leaseMs} ms) after ${gone} died`);
+  assert.ok(next !== null, `seed ${seed}: no node holds the lease two leases (of ${leaseMs} ms) after ${gone} died`);
   return next;
 }
 
@@ -75,7 +75,7 @@ test('a named successor that dies delays the next master by two leases at most',
     await succeeded(story, successor, seed);
     void handed;
   }
-  assert.ok(orphaned > SEEDS / 10, `the lease was nobody's in ${orphaned} stories`);
+  assert.ok(orphaned > SEEDS / 10, `no node held the lease in ${orphaned} runs`);
 });
 
 /** Returns the longest time without a commit around the failure, for clients of the other nodes. */

@@ -68,7 +68,7 @@ test('one request cannot add more than there is memory for', async () => {
   node.close();
 });
 
-test('large requests that all nodes accept at once fit into the memory together', async () => {
+test('large requests that all nodes accept concurrently fit in memory together', async () => {
   const cluster = await Cluster.start({ stateBytesMax: { a: 60_000, b: 60_000, c: 60_000 } });
   const sendAll = (length: number) =>
     cluster.answers(cluster.ids.map((id) => cluster.group(id).proposals.submit(put(`${id}${length}`, length))));

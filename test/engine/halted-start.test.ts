@@ -57,7 +57,7 @@ test('a halted node whose store fails continues with the members from its log', 
   assert.ok(machine);
   machine.fault = null;
   await cluster.until(
-    'it goes on',
+    'the halted node catches up',
     () => cluster.group(sick).log.applied === cluster.group(cluster.master).log.applied,
   );
 });

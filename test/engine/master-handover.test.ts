@@ -28,7 +28,7 @@ const rolesAt = (cluster: Cluster, id: NodeId) => {
 
 for (const [what, order] of ORDERS) {
   for (const byItself of [false, true]) {
-    test(`after a master is ${what} ${byItself ? 'by itself' : 'by another node'}, another node is master`, async () => {
+    test(`after a master is ${what} ${byItself ? 'at its own request' : 'by another node'}, another node is master`, async () => {
       const cluster = await Cluster.start();
       const { master, others } = cluster;
       const [other = ''] = others;
@@ -69,7 +69,7 @@ test('a master that does not answer is removed without a hand-over', async () =>
   cluster.mute(master);
   await cluster.results([cluster.group(other).members.remove(master)]);
   assert.deepEqual(rolesAt(cluster, other).sort(), others.map((id) => `${id} voter`).sort());
-  assert.equal(cluster.group(other).master.view().node, master, 'whose lease it still is: nobody else may end it');
+  assert.equal(cluster.group(other).master.view().node, master, 'no other node can end its lease');
 });
 
 test('a dead master is removed immediately, and its lease runs out', async () => {
@@ -79,7 +79,7 @@ test('a dead master is removed immediately, and its lease runs out', async () =>
   cluster.kill(master);
   const before = cluster.time.now;
   await cluster.results([cluster.group(other).members.remove(master)]);
-  assert.ok(cluster.time.now - before < 1000, 'nobody waits for the dead');
+  assert.ok(cluster.time.now - before < 1000, 'the removal does not wait for the dead master');
   await cluster.run(LEASE_MS + 1000);
   assert.equal(holders(cluster, others).length, 1);
 });
@@ -93,7 +93,7 @@ test('the successor of a removed master has the log, and is not only connected',
   for (let n = 0; n < 3; n++) await cluster.results([cluster.group(master).proposals.submit(value)]);
   const before = cluster.time.now;
   await cluster.results([cluster.group(third).members.remove(master)]);
-  assert.ok(cluster.time.now - before < HOLD_BACK_MS, 'nobody waits for one that does not come');
+  assert.ok(cluster.time.now - before < HOLD_BACK_MS, 'no node waits for an unresponsive successor');
   assert.equal(holders(cluster, [second, third, last]).length, 1);
 });
 

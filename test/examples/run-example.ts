@@ -1,4 +1,4 @@
-// Runs a program of examples/ as a user would, and returns its output. It must end by itself, with status 0.
+// Runs a program of examples/ as a user would, and returns its output. It must exit with status 0, without being signaled.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

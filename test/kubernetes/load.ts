@@ -59,7 +59,7 @@ const METHODS = {
     const deadline = performance.now() + WAIT_MS;
     for (const [name, writes, from] of Array.from(writesOf, ([name, each]) => [name, each, each.length] as const)) {
       while (!writes.slice(from).some(({ outcome }) => outcome === 'acknowledged')) {
-        if (performance.now() > deadline) throw new Error(`the writer ${name} can't write any more`);
+        if (performance.now() > deadline) throw new Error(`the writer ${name} can no longer write`);
         await pause(THINK_MS.plain);
       }
     }
@@ -102,7 +102,7 @@ const METHODS = {
     return { compared, problems };
   },
 
-  /** Deletes the keys that match this pattern from the pool's Redis servers. Each server loses them all at once. */
+  /** Deletes the keys that match this pattern from the pool's Redis servers. Each server loses all of them at the same moment. */
   deleteKeys(match: string): Promise<void> {
     return onEachRedis(async (redis) => {
       const keys: string[] = [];

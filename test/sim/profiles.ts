@@ -26,7 +26,7 @@ const withStandbys: Draw = (swarm, random) => ({
   restartAllEveryMs: 0,
 });
 
-// Nodes that have received nothing for a while are asked, while others commit. Leases expire meanwhile.
+// Clients read from nodes that haven't received anything for a while, as other nodes commit and leases expire.
 const staleReads: Draw = (swarm, random) => ({
   ...swarm,
   ...stateClients(random),

@@ -47,7 +47,7 @@ export function diskSuite(name: string, open: () => Promise<DiskWorld>): void {
         assert.equal(String(await withFile(disk, 'segment', 'read', (file) => file.read(0, 100))), 'onetwo');
       }));
 
-    test('a write to the log is refused when somebody has deleted or replaced the file', () =>
+    test('a write to the log is refused when another process has deleted or replaced the file', () =>
       withDisk(async ({ disk, deleteFile }) => {
         await withFile(disk, 'segment', 'write', async (file) => {
           await file.write(text('one'), 0, []);

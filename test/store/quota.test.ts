@@ -90,7 +90,7 @@ test('a store at its quota starts although it was killed while a checkpoint fill
     await next.close();
   }));
 
-test('a quota that is smaller than a segment leaves room for the log', () =>
+test('a quota that is smaller than a segment leaves space for the log', () =>
   new Simulation(1).run(async () => {
     const disk = Object.assign(new LossyDisk(() => 0), { capacity: 7 * MEGABYTE, hiddenBytes: 1e12 });
     const store = new SegmentStore(disk, { pause });

@@ -22,7 +22,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     restart(scene, node);
   },
   'and all others lose power': async (scene) => {
-    // Others may join meanwhile.
+    // Copy the list, because other nodes might join during the pauses.
     const nodes = [...scene.cluster.nodes];
     for (const node of nodes) cutPower(scene, node);
     for (const node of nodes) {

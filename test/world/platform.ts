@@ -77,7 +77,7 @@ export function install(world: World, network: Network): () => void {
   const setTimeout = (work: Work, ms?: number, ...args: unknown[]) => new Timer(world, () => work(...args), whole(ms));
   const setInterval = (work: Work, ms?: number, ...args: unknown[]) =>
     new Timer(world, () => work(...args), whole(ms), true);
-  // Mostly short and sometimes long, as if the process had computed something meanwhile.
+  // The delay is usually short but sometimes long, as if the process had been busy.
   const setImmediate = (work: Work, ...args: unknown[]) =>
     new Timer(world, () => work(...args), IMMEDIATE_MS_MAX * random.next() ** 8);
   const clear = (timer: unknown): void => {
@@ -284,7 +284,7 @@ class Timer {
     this.#event = this.#arm(world.process);
   }
 
-  /** Goes by the monotonic clock, which may have stopped or become slower meanwhile. */
+  /** Follows the monotonic clock, which might stop or slow down before the timer fires. */
   #arm(process = this.#event.process, ms = this.#ms): ProcessEvent {
     const { machine } = process;
     const endsMs = machine.monotonicMs + ms;

@@ -7,7 +7,7 @@ import { Random } from '../../src/core/random.js';
 import type { Network as ClusterNetwork, NodeAddress } from '../cluster/network.js';
 import type { Machine, Process, ProcessEvent, World } from './time.js';
 
-/** Longest piece that Node.js reads at once. */
+/** Largest chunk that Node.js gets from one read. */
 const READ_BYTES = 64 * 1024;
 /** Bytes that may be in flight or unread, as in the buffers of a kernel. */
 const WINDOW_BYTES = 256 * 1024;

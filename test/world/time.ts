@@ -198,7 +198,7 @@ export class World {
     this.onRecord?.(line);
   }
 
-  /** Runs `work` as a process of the world, and everything else meanwhile, until it has ended. */
+  /** Runs `work` as a process of the world, and keeps the rest of the world running until it finishes. */
   run<Result>(work: () => Promise<Result>): Promise<Result> {
     const { test } = this;
     this.#process = test;

@@ -1,5 +1,5 @@
-// Finds turns in which a node works for long, because nothing else happens in that process meanwhile. A seed repeats its run, so a turn is
-// known by its number: the second run tells whether it was the turn or the machine, and what it did.
+// Finds long turns of a node's event loop, which block everything else in that process. A seed always produces the same run, so a turn is
+// identified by its number. A second run shows whether the turn itself or the machine was slow, and what the turn did.
 import { type Profiler, Session } from 'node:inspector';
 import type { Process } from './time.js';
 

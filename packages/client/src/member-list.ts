@@ -1,7 +1,7 @@
 // Keeps track of the members that aren't in the client's options, so that it can continue with them.
 //
 // Asking after a node is lost isn't enough, because that node may have been the last one that the client knew. And a follower sends no
-// requests that could bring news. So the client also asks at short intervals, for as long as it gets responses or waits for one. It sends
+// requests that could bring news. So the client also asks at short intervals while it's getting responses or waiting for one. It sends
 // one such request at a time and at most one per second, however many followers it has, and none while it's idle.
 import { onAbort } from './abort.js';
 import { isOutage } from './errors.js';

@@ -147,11 +147,11 @@ export class Planner {
     const next = new Set(
       this.fill([...new Set([...withStandbys, ...staying('lost')])].slice(0, count), count, candidates),
     );
-    // If there are too few candidates, former voters keep their slots as long as they're in the cluster, connected ones first.
+    // If there are too few candidates, former voters keep their slots if they're still in the cluster, connected ones first.
     const members = voters.filter((id) => memberOf(main, id) !== undefined);
     for (const id of [...members.filter(isLive), ...members]) if (next.size < count) next.add(id);
     if (next.size === 0) return null;
-    // A `lost` standby is dropped. An observer was assigned by an operator, so it stays for as long as it's in the cluster.
+    // A `lost` standby is dropped. An observer was assigned by an operator, so it stays until it leaves the cluster.
     const stays = ({ id, role }: Assignment) =>
       role === 'standby' ? presenceOf(id) !== 'lost' : memberOf(main, id) !== undefined;
     const rest = places.filter((each) => each.role !== 'voter' && !next.has(each.id) && stays(each));

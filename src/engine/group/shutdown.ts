@@ -32,8 +32,8 @@ export class Shutdown {
   }
 
   /**
-   * Offers the vote of this node to a standby. Called when the process was told to stop, and again with `isDrained` when no
-   * caller waits for this node any more, so that it can be removed.
+   * Offers the vote of this node to a standby. Called when the process was told to stop, and again with `isDrained` once no
+   * caller is waiting for this node, so that it can be removed.
    */
   leave(isDrained: boolean): void {
     const { self, tracker } = this.#group;

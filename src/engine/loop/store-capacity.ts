@@ -233,8 +233,8 @@ export class StoreCapacity {
   }
 
   /**
-   * Called at startup with what the previous process had spent. At most the portions for deletes carry over, so a restart makes
-   * no new room for deletes, but always lets the operator change the retention.
+   * Called at startup with what the previous process had spent. At most the portions for deletes carry over, so a restart gives
+   * deletes no extra space, but always lets the operator change the retention.
    */
   continueFrom(spentBytes: number): void {
     this.#spentBytes = Math.max(this.#spentBytes, Math.min(spentBytes, LEVEL_ENDS[0] * this.#portionBytes));
@@ -337,7 +337,7 @@ export class StoreCapacity {
     return `the store is nearly full: only ${this.#freeText} are left, so old changes of keys, locks and other state are deleted early; ${this.#addSpaceAdvice}`;
   }
 
-  /** Says what the store still has room for, and what helps. */
+  /** Returns a message that says which commands the store still accepts, and how to free space. */
   explain(group?: string): string {
     const level = this.levelAfter(0);
     if (level >= SPACE_LEVEL.deletes)

@@ -23,7 +23,7 @@
 // failure says whether its loan has overlapped with others, and a batch that keeps dying with others gets an exclusive loan. The
 // partition is first claimed for one process, which gets no new batches of any consumer from then on. The loan begins when that
 // process has finished the ones it has, however long they take, because an attempt beside them would prove nothing and might kill
-// them again. That can outlast a request, so a claim belongs to the process, and lasts for as long as it keeps asking.
+// them again. That can outlast a request, so a claim belongs to the process, and lasts until it stops asking.
 //
 // The lender only knows its own loans. It can't see what an earlier lender or another group's has lent, or code that outlives its
 // batch. That's why a single crash of a batch that ran alone isn't proof either.

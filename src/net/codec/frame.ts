@@ -7,7 +7,7 @@
 //
 // 1. The MAC or CRC covers every byte before it, and is checked before anything is parsed. Otherwise a damaged or forged byte
 //    could become a vote.
-// 2. Frames are numbered consecutively in each direction. Otherwise somebody on the path could replay, drop or reorder frames
+// 2. Frames are numbered consecutively in each direction. Otherwise an on-path attacker could replay, drop or reorder frames
 //    whose MACs are valid. The number is also a part of the MAC's nonce (`macOf`).
 // 3. A frame is decoded completely before any of its messages is delivered, or else throws MalformedBytes, which ends the link.
 //    Only messages of unknown types are skipped, because a later release might have added them.

@@ -7,7 +7,7 @@ import { mix, sumOfText } from '../tables/text-bytes.js';
 const DEPTH_MAX = 1000;
 /** An object with this many values is walked only once, however often the state refers to it. */
 const LARGE_VALUES = 64;
-/** Summing this many bytes takes about as long as one value. */
+/** Summing this many bytes takes about as long as summing one value. */
 const BYTES_PER_VALUE = 256;
 const PATH_STEPS_MAX = 8;
 

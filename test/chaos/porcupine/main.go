@@ -107,7 +107,7 @@ func main() {
 		if op.Return != nil {
 			end = int64(*op.Return * 1e6)
 		} else if op.Kind == "read" || op.Kind == "append" || op.Kind == "lock" {
-			// Without an answer, these fit anywhere and change nothing that is checked: nobody holds such a lock.
+			// Without an answer, these fit anywhere and change nothing that is checked: no client holds such a lock.
 			continue
 		}
 		history = append(history, porcupine.Operation{Input: op, Call: int64(op.Call * 1e6), Return: end})

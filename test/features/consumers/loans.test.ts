@@ -20,7 +20,7 @@ function cutBy(cut: AbortSignal): typeof fetch {
   };
 }
 
-/** Starts a process that has the only value of `name`, for as long as `more` takes. */
+/** Starts a process that borrows the only value of `name`, and holds it until `more` finishes. */
 async function startHolder(...[name, options, more]: Parameters<typeof start>) {
   await site.cluster.master();
   const holder = start(name, { ...HOUR, ...options }, more);

@@ -153,7 +153,7 @@ class Churn {
   #propose(): void {
     const node = this.#node();
     if (node.replica?.canPropose !== true) return;
-    // A preempted value is proposed again, as the engine does. Its membership may have changed meanwhile.
+    // A preempted value is proposed again, as the engine does. The membership might have changed since the first attempt.
     const again = this.#random.next() < 0.5 ? node.takePreempted() : null;
     node.propose(
       again ?? packOrder(this.#random.next() < this.#plan.changes ? this.#change(node.replica.membership) : null),

@@ -58,7 +58,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node that has stopped believing a peer still learns from it when its answers arrive again',
   ),
   scripted(
-    'nobody finishes a vote that its proposer left open',
+    'no node finishes a vote that its proposer left open',
     { 'open-votes-are-finished': skip },
     'test/core/races.test.ts',
     'the voters of an idle group finish an instance whose proposer has died',
@@ -298,7 +298,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a backup fails if the other members trim the only readable copies of a value while it runs',
   ),
   scripted(
-    'a hole is as long as what this node lacks',
+    'a hole covers everything that this node lacks',
     { 'hole-is-what-all-lack': [', ...lacking.values()', ''] },
     'test/engine/holes.test.ts',
     'a hole only has the instances that every member lacks',

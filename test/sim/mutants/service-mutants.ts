@@ -9,7 +9,7 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     'members-at-random',
   ),
   mutant(
-    'new members vote at once',
+    'new members vote immediately',
     { 'new-voters-start-as-learners': instead('return { role };') },
     'one-membership',
     'members-at-random',

@@ -38,7 +38,7 @@ export class EventClients {
     for (let index = 0; index < plan.eventClients; index++) this.#client(index).catch(hooks.failed);
   }
 
-  /** Often sends several commands at once, so that an instance has those of both machines. */
+  /** Often sends several commands at once, so that an instance has commands for both machines. */
   async #client(index: number): Promise<void> {
     const { checkers, hooks, plan, random, time } = this.#options;
     for (;;) {

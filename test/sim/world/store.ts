@@ -79,7 +79,7 @@ class ProcessDisk extends MemoryDisk {
   }
 
   override async open(path: string, mode: OpenMode): Promise<DiskFile> {
-    // Other events may happen meanwhile. Also, a process that has died goes no further.
+    // Lets other events run first, and stops here if the process has died.
     await this.#wait(0);
     const opened = await super.open(path, mode);
     const file = this.files.get(path) as MemoryFile;
@@ -133,7 +133,7 @@ class ProcessDisk extends MemoryDisk {
     if (this.#disk.unusable !== null) throw new Error(this.#disk.unusable);
   }
 
-  /** In the time of the simulation, as long as the process lives. */
+  /** Waits in simulated time. Never resolves if the process dies first. */
   #wait(ms: number): Promise<void> {
     return new Promise((resolve) => this.#user.clock.schedule(ms * this.#disk.slowness, resolve));
   }

@@ -69,7 +69,7 @@ export const archive: Workload = async (scene) => {
   await checkErasure(operator, events);
 };
 
-/** Lets the limits pass all events, and compacts. A plain value is within the limits, but only as long as the pages don't count. */
+/** Lets the limits pass all events, and compacts. A plain value is within the limits, but only if the pages don't count. */
 async function checkLimits(operator: Operator, events: MovedEvents, ids: readonly string[]): Promise<void> {
   const [id = ''] = operator.shuffled(ids);
   await events.writeGarbage(id, 6, 5 * FILLER_BYTES);

@@ -18,7 +18,7 @@ async function fill(scene: Scene): Promise<void> {
       () => false,
     ),
   );
-  scene.check(isPossible, `after ${written} large values nothing can be written any more`, 'settings');
+  scene.check(isPossible, `writes still fail after ${written} large values`, 'settings');
 }
 
 export const disk: Workload = Object.assign(fill, { diskBytes: DISK_BYTES });

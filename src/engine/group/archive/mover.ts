@@ -28,7 +28,7 @@
 // The invariants, and what goes wrong without them:
 //
 // 1. A move names the version of the archive that it was built from (`basis`), and is refused if the archive has changed since.
-//    Two rounds at once therefore only waste work. Otherwise a late move could replace a good page with one that has a hole.
+//    Concurrent rounds therefore only waste work. Otherwise a late move could replace a good page with one that has a hole.
 // 2. Each move leaves a complete archive, and a round keeps nothing but its end in memory. So a crash or a change of master can
 //    stop a round anywhere, and the next one continues from the replicated state.
 // 3. A round ends at the retention's limits, even on a full store. Readers without a `streamPrefix` don't read pages, so they
@@ -126,7 +126,7 @@ export class Mover {
     return this.#runExclusively(() => this.#round(end, () => true));
   }
 
-  /** Runs `work` after any running work has ended, so that this node never has two rounds at once. */
+  /** Runs `work` after any running work has ended, so that this node never runs two rounds concurrently. */
   async #runExclusively(work: () => Promise<void>): Promise<void> {
     while (this.#running !== null) await this.#running;
     const done = work();
@@ -161,7 +161,7 @@ export class Mover {
       const archive = this.#archive;
       if (archive === null || !health.isCaughtUp || !this.#mayStartRound(archive)) return;
       const end = await planner.plan(archive);
-      // The planner might only have said no because it's in its cooldown, and an idle group has no entry that would ask it again.
+      // The planner might have returned null only because of its cooldown, and in an idle group no new entry would trigger another check.
       this.#mustCheckAgain ||= clock.now() < planner.cooldownUntil;
       if (end !== null) await this.#round(end, (isRefused) => master.isSelf || (!isRefused && planner.needsSpace));
       this.#failures = 0;
@@ -229,7 +229,7 @@ export class Mover {
    *
    * On a full store, the oldest part of the log can be all live values, which must be moved before any garbage behind them can
    * go. Such a move frees nothing yet, so it borrows from the store's reserve, and the next move waits for the trim that pays it
-   * back. A move that frees more than twice its size doesn't have to borrow: it's allowed as long as the store still accepts
+   * back. A move that frees more than twice its size doesn't have to borrow: it's allowed while the store still accepts
    * deletions from streams (SPACE_LEVEL.removals in loop/store-capacity.ts).
    */
   async #awaitSpace({ page, freedBytes }: BuiltMove): Promise<void> {

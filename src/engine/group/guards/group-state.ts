@@ -10,7 +10,7 @@ export type Phase =
   /** If the store fails during a repair, `difference` is kept, so that the repair continues when the store is back. */
   | { readonly name: 'store-away'; readonly detail: string; readonly difference: Difference | null };
 
-/** A running group can also be in a state that only lasts as long as its cause. */
+/** A running group can also be in a temporary state, which ends when its cause goes away. */
 export type GroupState =
   | Phase
   | { readonly name: 'stuck' | 'store-behind' | 'rejoining' | 'outside'; readonly detail: string };

@@ -1,5 +1,5 @@
 // Detects a node that runs on an old copy of its store, or whose disk has lost acknowledged writes. Such a store is consistent
-// and has the right identity, so the node can't notice anything by itself, but it might have forgotten promises and votes.
+// and has the right identity, so no local check can detect the problem, but the node might have forgotten promises and votes.
 //
 // Each node therefore remembers a position for each peer's store: the highest promise and instance that it has seen from that
 // peer, and the store's epoch, which counts how often it was opened. When two nodes connect, each tells the other what it

@@ -230,7 +230,7 @@ export class Backfill {
   /** Stores what any member has of this unreadable range. Returns whether there was anything. */
   async #fill(range: InstanceRange, source: ReadAhead): Promise<boolean> {
     const { capacity, keptLog, storedLog } = this.#group;
-    // `lookUp` also tries the neighbors of a damaged record, so that a whole run of them is repaired at once.
+    // `lookUp` also tries the neighbors of a damaged record, so that a whole run of them is repaired in one pass.
     const { lacks } = await storedLog.lookUp(range.first, 1);
     const first = Math.max(keptLog.firstKept, Math.min(range.first, lacks?.first ?? range.first));
     let hasFilled = false;

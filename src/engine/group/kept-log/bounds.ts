@@ -29,7 +29,7 @@
 //    forgotten, because a refused command would then look as if it had been applied.
 // 2. forgottenBefore <= firstRetained <= firstValue. A longer retention doesn't bring back what has expired, because some nodes
 //    have deleted it, and the others would wait forever to copy it.
-// 3. trimBefore <= firstValue. A node never deletes a kept value on its own authority, however full its disk is.
+// 3. trimBefore <= firstValue. A node never deletes a kept value unilaterally, however full its disk is.
 // 4. trimBefore <= evictBefore <= firstNeeded. Even a full node keeps the log after the checkpoint that it would restart from.
 // 5. trimBefore <= firstOriginal. Old values of streams are copied into pages at the end of the log, and the records that had
 //    them, the originals, then expire. But until this node has stored the pages, its originals might be the last copy

@@ -82,7 +82,7 @@ interface Stop extends Wait {
 const HANDOVER_VARIABLE = 'handover';
 
 /**
- * A wait can last for days, and in every group at once. So the pause between requests is this share of the time waited so far,
+ * A wait can last for days, and every group might be waiting. So the pause between requests is this share of the time waited so far,
  * within these limits.
  */
 const PAUSE_SHARE = 1 / 10;

@@ -131,7 +131,7 @@ export class DueWork {
   take(timeMs: Millis): readonly Lane[] {
     const { clock, replicated } = this.#group;
     const now = clock.now();
-    // Events go into any value that this node proposes anyway, whoever's turn it is, because that adds no competing proposer.
+    // Events go into any value that this node proposes anyway, even if it's another node's turn, because that adds no competing proposer.
     const hasEvents = replicated.features.outbox.size > 0 && this.#afterPause(replicated.features, now) <= now;
     if (!hasEvents && now < this.#timersAt) return NO_LANES;
     const lanes = hasEvents ? [this.#events()] : [];

@@ -146,7 +146,7 @@ export class ProposalDispatcher {
     const { loop, queue } = this.#group;
     if (!queue.hasWork) return;
     // If no caller waits, retry rarely and together with the other groups. Without a quorum, every group has a lease command
-    // waiting for as long as the outage lasts.
+    // waiting until the outage ends.
     loop.deadlines.setBy('value', queue.open.size === 0 ? sharedMoment(now + RETRY_MS, IDLE_RETRY_MS) : now + RETRY_MS);
   }
 }
