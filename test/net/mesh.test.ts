@@ -233,6 +233,21 @@ describe('the mesh', () => {
     }
   });
 
+  test('a new member that sends a lot while its address is slow to answer does not count as silent', async (t) => {
+    const [b, port] = [await start('b'), await freePort()];
+    const slow = new WebSocketServer({ port, host: '127.0.0.1' });
+    t.after(() => slow.close());
+    const url = `http://127.0.0.1:${port}`;
+    const a = await new RawPeer(b.port).shake({ id: 'a', url }, 'b');
+    raws.push(a);
+    b.transport.setPeers([{ id: 'a', url }]);
+    const batch = new Uint8Array(1_000_000);
+    a.post(a.frame([{ group: 'main', message: { type: 'forward', id: 1, waitMs: 1, wantsOutcomes: false, batch } }]));
+    const ended = () => b.events.find(({ name }) => name === 'mesh-down');
+    await until('the link has ended', () => ended() !== undefined);
+    assert.equal(ended()?.fields['reason'], 'the new member has not answered at its address');
+  });
+
   test('a member that started during an attempt to reach it is looked for again before it is refused', async (t) => {
     const [b, port] = [await start('b'), await freePort()];
     const starting = new WebSocketServer({ port, host: '127.0.0.1' });
