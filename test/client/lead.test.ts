@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { Paxmesh } from '../../packages/client/src/index.js';
+import { once } from 'node:events';
+import { type Lock, Paxmesh } from '../../packages/client/src/index.js';
 import { host } from '../embed/hosts.js';
 import { inWorld } from '../world/tests.js';
 
@@ -25,5 +26,16 @@ test('a client that knows the cluster waits for the end of an outage before it l
   isDown = false;
   assert.equal(await led, 'led');
   await paxmesh.close();
+  await app.close();
+});
+
+test('a job that returns because its client is closed is taken over', async () => {
+  const app = await host({}, { forceCloseConnections: true });
+  const urls = await app.listen({ port: 0, host: '127.0.0.1' });
+  await app.paxmesh.whenReady();
+  const paxmesh = new Paxmesh({ urls });
+  const stopEarly = (term?: Lock) => Promise.all([once(term?.signal ?? assert.fail(), 'abort'), paxmesh.close()]);
+  assert.equal(await paxmesh.once('report', stopEarly, { takeOver: true }), false);
+  assert.equal(await app.paxmesh.once('report', () => undefined, { takeOver: true }), true);
   await app.close();
 });

@@ -11,7 +11,8 @@ export interface OnceOptions extends CallOptions {
   readonly ttlMs?: number;
   /**
    * False (default): at most once, so if the process dies in the middle, `run` is not repeated. True: until it is done,
-   * so if the process dies or `run` throws, another process runs it again, and parts of it may happen twice.
+   * so if the process dies, or `run` throws or returns after its lock's signal has fired, another process runs it again, and
+   * parts of it may happen twice.
    */
   readonly takeOver?: boolean;
 }
@@ -41,9 +42,13 @@ export async function once(
     let isDone = false;
     const runUntilDone = async (term: Lock): Promise<boolean> => {
       if ((await term.kv.entry(key, call)) !== null) return isDone;
-      if (!isDone) await run(term);
-      // Work that was told to stop may be incomplete.
-      isDone ||= !term.signal.aborted;
+      if (!isDone) {
+        await run(term);
+        // Work that was told to stop might be incomplete, so it must not be marked as done. The cluster wouldn't refuse the key,
+        // because a closing client still holds the lock.
+        term.signal.throwIfAborted();
+        isDone = true;
+      }
       await term.kv.put(key, { doneAt: new Date().toISOString() }, { ttlMs, ...call });
       return true;
     };
