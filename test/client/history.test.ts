@@ -9,6 +9,15 @@ import { inWorld } from '../world/tests.js';
 const { after, test } = inWorld();
 const keep = keeper(after);
 
+async function replace(cluster: Cluster): Promise<void> {
+  await cluster.killAll();
+  for (const node of cluster.nodes) {
+    node.settings = { ...node.settings, PAXMESH_STORE: `${node.settings['PAXMESH_STORE']}-new` };
+  }
+  cluster.startAll();
+  await cluster.untilReady();
+}
+
 test('positions in an earlier cluster mean nothing in a new one, and everything else keeps working', async () => {
   const cluster = keep(await Cluster.start({ nodes: 1 }));
   const paxmesh = new Paxmesh({ urls: cluster.urls });
@@ -19,12 +28,7 @@ test('positions in an earlier cluster mean nothing in a new one, and everything 
   const log = paxmesh.follow({ from: 'earliest' });
   await log.next();
 
-  await cluster.killAll();
-  for (const node of cluster.nodes) {
-    node.settings = { ...node.settings, PAXMESH_STORE: `${node.settings['PAXMESH_STORE']}-new` };
-  }
-  cluster.startAll();
-  await cluster.untilReady();
+  await replace(cluster);
   const other = new Paxmesh({ urls: cluster.urls });
   const held = await other.lock('printer');
   assert.equal(held.fence, lock.fence, 'a new cluster counts from the beginning');
@@ -45,4 +49,21 @@ test('positions in an earlier cluster mean nothing in a new one, and everything 
   await assert.rejects(readOn, { code: 'precondition-failed' });
   await eventually('the mirror follows the new cluster', () => mirror.get('k') === 'newer' && !mirror.has('old'));
   await held.release();
+});
+
+test('a revision from an earlier cluster is refused under a new lock, and next to a new condition', async () => {
+  const cluster = keep(await Cluster.start({ nodes: 1 }));
+  const paxmesh = new Paxmesh({ urls: cluster.urls });
+  const account = paxmesh.stream('account');
+  const { revision } = await account.append('old');
+  const { gid } = await paxmesh.members();
+  const transaction = paxmesh.transact().ifRevision('account', revision);
+
+  await replace(cluster);
+  assert.equal((await account.append('new')).revision, revision);
+  await using lock = await paxmesh.lock('printer');
+  const refusal = { code: 'precondition-failed', outcome: 'none' };
+  await assert.rejects(transaction.if('k', null).put('k', 'late').commit(), refusal);
+  await assert.rejects(lock.stream('account').append('late', { ifRevision: revision, gid }), refusal);
+  await lock.stream('account').append('next', { ifRevision: revision });
 });

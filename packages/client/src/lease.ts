@@ -228,7 +228,9 @@ export function whileHeld(requests: Requests, lease: Lease, ifLock: string): Req
     nodes: requests.nodes,
     command: async (command, options) => {
       lease.check();
-      return requests.command({ ...command, gid: lease.gid, ifLock }, options);
+      // The fence and the command's own positions must both be from the current history, so name the gid that isn't.
+      const gid = lease.gid === requests.nodes.gid ? (command.gid ?? lease.gid) : lease.gid;
+      return requests.command({ ...command, gid, ifLock }, options);
     },
     read: (line, options) => requests.read(line, options),
     send: (request, options) => requests.send(request, options),

@@ -22,8 +22,11 @@
 //    cancel the command unless it was applied, and to say which happened. If that fails too, the outcome is `unknown`.
 // 3. Commands with the same `inOrderOf` are applied in the order of their calls. Otherwise a retried `put` could overwrite a
 //    later one.
-// 4. A command that contains a position, such as an ETag, a revision or a fence, names the history (`gid`) that the position
-//    came from. A restored group reuses those numbers, so a stale condition could otherwise match a different value.
+// 4. A command that contains a position, such as an ETag, a revision or a fence, names a history (`gid`), because in another
+//    history a stale condition could match a different value. A lock knows the gid of its fence. Other positions don't carry
+//    one, so unless the app passes `gid`, the command names the last one that the client has seen, which might be newer than
+//    the position. That's harmless for ETags, which get a new suffix after a restore or recovery (src/state/table-state.ts).
+//    But revisions are reused, and so are ETags if an unrelated cluster takes over the address.
 import type { Answer, ReadLine } from './exchange.js';
 import type { Nodes, Request } from './nodes.js';
 import type { Renewals } from './renewals.js';
@@ -71,7 +74,7 @@ export interface Command<Result = unknown> {
   /** `name=fence`, with the name percent-encoded. */
   readonly ifLock?: string | undefined;
   /**
-   * The history (gid) that the command's positions, such as an ETag, came from. The command fails if the group has another gid.
+   * The history (gid) of the command's positions; see invariant 4. The command fails if the group has another gid.
    * Null or absent if the command has no positions.
    */
   readonly gid?: string | null | undefined;
