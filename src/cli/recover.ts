@@ -240,9 +240,11 @@ async function planInPlace(
 /** If two members continued alone, both would grant the same locks. */
 async function checkStopped(plans: readonly GroupRecovery[]): Promise<void> {
   const members = plans.flatMap(({ before, after }) => [...before.members, ...after.members]);
-  for (const [url, id] of new Map(members.map((member) => [member.url, member.id]))) {
+  for (const url of new Set(members.map((member) => member.url))) {
     // Also finds nodes inside other apps. Whether this machine trusts their certificates does not matter.
-    if ((await nodeAt(url, { rejectUnauthorized: false }).catch(() => null)) !== id) continue;
+    const id = await nodeAt(url, { rejectUnauthorized: false }).catch(() => null);
+    // Two members have the same URL if the survivor moves to the address of another one.
+    if (!members.some((member) => member.url === url && member.id === id)) continue;
     throw new CommandFailed(
       `${id} is running at ${url}: stop it first, or if it can still serve, add new members to it instead`,
     );

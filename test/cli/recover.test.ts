@@ -62,13 +62,23 @@ describe('recover refuses while another member runs', () => {
     await app.close();
   });
 
-  async function recoverA(): Promise<string> {
-    return (await command(['recover', '--node', 'a', '--store', `embedded:${join(directory, 'a')}`])).stderr;
+  async function recoverA(...options: string[]): Promise<string> {
+    return (await command(['recover', '--node', 'a', '--store', `embedded:${join(directory, 'a')}`, ...options]))
+      .stderr;
   }
 
   test('in another app', async () => {
     await apps.get('a')?.close();
     assert.match(await recoverA(), new RegExp(`^paxmesh: b is running at http://127.0.0.1:${port + 1}: stop it first`));
+  });
+
+  test('at the new address of the survivor', async () => {
+    await apps.get('a')?.close();
+    const url = `http://127.0.0.1:${port + 1}`;
+    assert.match(
+      await recoverA('--url-advertised', url),
+      new RegExp(`^paxmesh: b is running at ${url}: stop it first`),
+    );
   });
 
   test('with a certificate that this machine does not trust', async () => {
