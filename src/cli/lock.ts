@@ -47,7 +47,12 @@ everything it has started are stopped. PAXMESH_FENCE is the fence of the lock.`,
       if (held.isHeld) return;
       process.stderr.write(`paxmesh: ${(held.signal.reason as Error).message}, so ${command[0]} was stopped\n`);
     } finally {
-      await held.release();
+      // A failed release must not replace the command's exit status, or a script would repeat work that has succeeded.
+      await held.release().catch(({ message }: Error) => {
+        process.stderr.write(
+          `paxmesh: the lock ${name} was not released, so it stays held until it expires: ${message}\n`,
+        );
+      });
     }
   },
 };

@@ -1,6 +1,8 @@
-// Runs programs for `paxmesh lock` and `paxmesh once`, and makes sure that no process that they start outlives these
-// commands.
+// Runs programs for `paxmesh lock` and `paxmesh once`, and stops them with their child processes after a signal or a lost lock.
+// Outside a terminal, the program gets its own process group, which never outlives the command. In a terminal, it stays in the
+// foreground group, so this only finds processes whose parent is still running when it's time to stop them.
 import { type ChildProcess, type StdioOptions, spawn, spawnSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { Writable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -72,8 +74,8 @@ export function spawnHeld(
 }
 
 /**
- * Resolves with the exit status of the program, as a shell reports it, once all processes that it has started have
- * ended.
+ * Resolves with the exit status of the program, as a shell reports it, after ending the processes that it has left running. In a
+ * terminal, those keep running unless this function has stopped the program.
  */
 export async function runCommand(
   command: readonly string[],
@@ -83,11 +85,10 @@ export async function runCommand(
   // In a terminal the program stays in the foreground, so that Ctrl-C, Ctrl-Z and password prompts work.
   const isInForeground = process.stdin.isTTY === true;
   let processes: ProcessGroup | Descendants | undefined;
-  let killing: NodeJS.Timeout | undefined;
   const end = (name: NodeJS.Signals, withinMs = ENDING_MS): void => {
     processes?.send(name);
-    clearTimeout(killing);
-    killing = setTimeout(() => processes?.send('SIGKILL'), withinMs);
+    // Earlier timers keep running, because a signal must not postpone the deadline of a lost lock.
+    setTimeout(() => processes?.send('SIGKILL'), withinMs).unref();
   };
   const lost = (): void => end('SIGTERM', graceMs);
   const interrupted = (name: NodeJS.Signals): void => {
@@ -130,7 +131,8 @@ export async function runCommand(
     await processes.end();
     return status;
   } finally {
-    clearTimeout(killing);
+    // The ids can be reused now, so later signals and timers must not reach them.
+    processes = undefined;
     lock?.signal.removeEventListener('abort', lost);
   }
 }
@@ -161,32 +163,58 @@ export class ProcessGroup {
 
   /** Ends processes that the program has left running. */
   async end(): Promise<void> {
-    for (const [signal, withinMs] of [['SIGTERM', LEFTOVERS_MS] as const, ['SIGKILL', KILLED_MS] as const]) {
-      if (!this.send(signal)) break;
-      for (const until = Date.now() + withinMs; this.send(0) && Date.now() < until; ) await pause(POLL_MS);
-    }
+    await endAll(this);
     this.#guard.kill('SIGKILL');
   }
 }
 
 /** A program in the foreground of a terminal, and its child processes. */
 class Descendants {
-  readonly #id: number;
+  /** The program, and the processes that were told to end. Those can't be found again once their parent has exited. */
+  #ids: readonly number[];
 
   constructor(id: number) {
-    this.#id = id;
+    this.#ids = [id];
   }
 
-  send(signal: NodeJS.Signals): void {
+  /** Returns false when all have ended. */
+  send(signal: NodeJS.Signals | 0): boolean {
+    const found = new Set(this.#ids);
+    const rows = signal === 0 ? [] : listProcesses();
+    for (const id of found) for (const [child = 0, parent] of rows) if (parent === id) found.add(child);
+    const running = [...found].filter((id) => trySignal(id, signal));
+    if (signal !== 'SIGSTOP' && signal !== 'SIGCONT') this.#ids = running;
+    return running.length > 0;
+  }
+
+  /** Ends the processes that were told to end. Others keep running, because in a terminal, the user can see them. */
+  end(): Promise<void> {
+    return endAll(this);
+  }
+}
+
+async function endAll(processes: ProcessGroup | Descendants): Promise<void> {
+  for (const [signal, withinMs] of [['SIGTERM', LEFTOVERS_MS] as const, ['SIGKILL', KILLED_MS] as const]) {
+    if (!processes.send(signal)) break;
+    for (const until = Date.now() + withinMs; processes.send(0) && Date.now() < until; ) await pause(POLL_MS);
+  }
+}
+
+/** Returns the id of each process, and that of its parent. Prefers /proc, because small container images have no `ps`. */
+function listProcesses(): readonly (readonly number[])[] {
+  if (!existsSync('/proc/self/status')) {
     const { stdout } = spawnSync('ps', ['-A', '-o', 'pid=,ppid='], { encoding: 'utf8' });
-    const rows = (stdout ?? '').split('\n').map((line) => line.trim().split(/\s+/).map(Number));
-    const found = [this.#id];
-    for (const id of found) found.push(...rows.filter(([, parent]) => parent === id).map(([child = 0]) => child));
-    for (const id of found) trySignal(id, signal);
+    return (stdout ?? '').split('\n').map((line) => line.trim().split(/\s+/).map(Number));
   }
-
-  /** Leaves remaining processes running, because in a terminal, the user can see them. */
-  async end(): Promise<void> {}
+  const ids = readdirSync('/proc').map(Number).filter(Number.isInteger);
+  return ids.map((id) => {
+    try {
+      return [id, Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${id}/status`, 'utf8'))?.[1])];
+    } catch {
+      // The process has just exited.
+      return [id];
+    }
+  });
 }
 
 /** Sends a signal to a process, or with a negative id to a group. Returns false if it has ended. */

@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { Paxmesh } from '../../packages/client/src/index.js';
@@ -10,11 +12,11 @@ import { isRunning, watched } from '../children.js';
 import { CLI, cleanEnvironment, eventually } from '../cluster/node-process.js';
 import { host } from '../embed/hosts.js';
 
-async function world() {
-  const app = await host({}, { forceCloseConnections: true });
+async function world(token?: string) {
+  const app = await host(token === undefined ? {} : { tokens: `ops:admin:${token}` }, { forceCloseConnections: true });
   const url = await app.listen({ port: 0, host: '127.0.0.1' });
   await app.paxmesh.whenReady();
-  const env = cleanEnvironment({ PAXMESH_URL: url });
+  const env = cleanEnvironment({ PAXMESH_URL: url, ...(token && { PAXMESH_TOKEN: token }) });
   const start = (...args: string[]) =>
     watched(spawn(process.execPath, [CLI, ...args], { env, stdio: ['ignore', 'pipe', 'pipe'] }));
   const run = async (...args: string[]) => {
@@ -22,7 +24,7 @@ async function world() {
     const [[status], output, errors] = await Promise.all([once(child, 'exit'), text(child.stdout), text(child.stderr)]);
     return { status, output, errors };
   };
-  return { start, run, paxmesh: new Paxmesh({ urls: url }) };
+  return { env, start, run, paxmesh: new Paxmesh({ urls: url }) };
 }
 
 test('paxmesh lock runs a program with the fence, exits with its status, and does not run it while the lock is held', async () => {
@@ -85,6 +87,55 @@ test('paxmesh lock stops everything that the program has started when the lock i
   assert.deepEqual(await exited, [128 + 15, null]);
   assert.ok(isOver());
   assert.match(await errors, /^paxmesh: the lock billing has ended in the cluster, so sh was stopped\n$/);
+});
+
+/** Prints its id and its fence, and reports SIGTERM instead of exiting. Without SIGKILL, it runs for 30 seconds. */
+const STUBBORN = `process.on('SIGTERM', () => console.log('SIGTERM')).on('SIGHUP', () => {});
+console.log(process.pid + ' ' + process.env.PAXMESH_FENCE);
+setTimeout(() => {}, 30_000);`;
+
+/** Ends the lock of the STUBBORN program that writes to `output`, and returns the program's id once it got SIGTERM. */
+async function takeLockFrom(output: Readable, paxmesh: Paxmesh): Promise<number> {
+  const lines = createInterface(output)[Symbol.asyncIterator]();
+  const [pid = 0, fence] = String((await lines.next()).value)
+    .split(' ')
+    .map(Number);
+  await paxmesh.propose({ op: 'release', name: 'billing', fence }, { machine: 'lock' });
+  await lines.next();
+  return pid;
+}
+
+test('a signal does not give a program more time after its lock was lost', async () => {
+  const { start, paxmesh } = await world();
+  const child = start('lock', 'billing', '--', process.execPath, '-e', STUBBORN);
+  const exited = once(child, 'exit');
+  await takeLockFrom(child.stdout, paxmesh);
+  const lostAt = performance.now();
+  child.kill('SIGTERM');
+  assert.deepEqual(await exited, [128 + 9, null]);
+  assert.ok(performance.now() - lostAt < 8000, 'it had half a second, instead of the ten seconds after a signal');
+});
+
+const ON_LINUX = { skip: process.platform !== 'linux' && 'needs the script command of util-linux' };
+
+test('in a terminal, a lost lock ends a process that outlives its parent, even without ps', ON_LINUX, async () => {
+  const { env, paxmesh } = await world();
+  const line = `PATH=/nowhere "$NODE" "$CLI" lock billing --ttl 3s -- /bin/sh -c '"$NODE" -e "$STUBBORN"; true'`;
+  const variables = { ...env, SHELL: '/bin/sh', NODE: process.execPath, CLI, STUBBORN };
+  const terminal = watched(spawn('script', ['-qc', line, '/dev/null'], { env: variables }));
+  const exited = once(terminal, 'exit');
+  const worker = await takeLockFrom(terminal.stdout, paxmesh);
+  await exited;
+  assert.equal(isRunning(worker), false);
+});
+
+test('paxmesh lock exits with the status of its program even if the release is refused', async () => {
+  const { run } = await world('x'.repeat(32));
+  const token = (await run('tokens', 'add', 'job')).output.trim();
+  const program = ['--', process.execPath, CLI, 'tokens', 'remove', 'job'];
+  const { status, errors } = await run('lock', 'billing', `--token=${token}`, '--ttl', '60s', ...program);
+  assert.equal(status, 0);
+  assert.match(errors, /^paxmesh: the lock billing was not released, so it stays held until it expires: /);
 });
 
 test('paxmesh once runs a program on one of many machines', async () => {
