@@ -24,7 +24,7 @@ const READ_ON_BYTES = 64 * 1024 * 1024;
 export default fp(
   async (app) => {
     app.setErrorHandler((error: FastifyError, request, reply) => {
-      // A page has ended its stream.
+      // If the client has closed a streaming response, there is no connection to send the error to.
       if (error.name !== 'AbortError' || !reply.raw.destroyed) sendProblem(error, request, reply);
     });
     app.setNotFoundHandler((request, reply) => sendProblem(notFound(request), request, reply));

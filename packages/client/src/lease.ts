@@ -174,7 +174,7 @@ export class Lease {
     this.#scheduleEnd();
   }
 
-  /** Resolves when it has ended in the cluster. If no node answers, that is when it expires. */
+  /** Resolves when it has ended in the cluster, or within RELEASE_MS if the cluster is unavailable. It then stays held until it expires. */
   release(): Promise<void> {
     this.#end('was released');
     return releaseLease(this.#requests, this.#terms.holding, this.fence, this.#gid);

@@ -61,7 +61,7 @@ export class Lock extends Operations implements AsyncDisposable {
     return this.#lease.signal;
   }
 
-  /** Resolves when the lock is free. If no node answers, the lock ends after its time. */
+  /** Resolves when the lock is released, or within five seconds if the cluster is unavailable. The lock then stays held until it expires. */
   release(): Promise<void> {
     return this.#lease.release();
   }

@@ -117,7 +117,7 @@ class Lenders {
     this.#app = app;
   }
 
-  /** Throws precondition-failed if the request is for another history. */
+  /** Returns the consumer's lender, if it has one. Reading `request.group` throws if the request is for another history. */
   find(request: FastifyRequest): Lender | undefined {
     return this.#byGroup.get(request.group)?.get(nameOf(request));
   }

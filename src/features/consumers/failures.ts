@@ -102,8 +102,8 @@ export function afterFailure(search: Search, batch: FailedBatch, size: number, w
 }
 
 /**
- * Returns the attempts that count against the next batch if it has this size. Those of a transaction aren't those of its first
- * value.
+ * Returns the attempts that count against the next batch if it has this size. Attempts only carry over to a batch of the same
+ * size, so a divided transaction's first value starts at 0.
  */
 export function attemptsAgainst({ failure }: Search, size: number): Attempts {
   if (failure?.size !== size) return NO_ATTEMPTS;
