@@ -3,14 +3,18 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import { isRunning, watched } from '../children.js';
-import { CLI, cleanEnvironment, eventually } from '../cluster/node-process.js';
+import { cleanEnvironment, eventually } from '../cluster/node-process.js';
 import { host } from '../embed/hosts.js';
+
+/** The unbundled command, because mutants don't change the bundle. */
+const CLI = join(import.meta.dirname, '..', '..', 'src', 'cli.js');
 
 async function world(token?: string) {
   const app = await host(token === undefined ? {} : { tokens: `ops:admin:${token}` }, { forceCloseConnections: true });
