@@ -55,9 +55,12 @@ function missingLines({ missing = [], holes }: BackupSummary): readonly string[]
 
 /** If the backup is incomplete, this fails after the last byte, so scripts must check the exit status. */
 async function writeOut(open: Source): Promise<void> {
+  // If the reader closes the pipe, the process exits immediately with this status (src/cli.ts).
+  process.exitCode = 1;
   const header = await receive(open, async (piece) => {
     if (!process.stdout.write(piece)) await once(process.stdout, 'drain');
   });
+  process.exitCode = 0;
   for (const line of missingLines(header)) process.stderr.write(`${line}\n`);
 }
 
