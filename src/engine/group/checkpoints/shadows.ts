@@ -63,6 +63,8 @@ export class Shadows {
   /** The machines that have shadows. */
   readonly #realMachines: readonly StateMachine[];
   #state: ShadowState | null = null;
+  /** `StateSnapshots.installs` when the shadows were last used. */
+  #installs = 0;
 
   constructor(group: Uses) {
     this.#group = group;
@@ -82,6 +84,10 @@ export class Shadows {
    * example after a restore.
    */
   asSource(current: Checkpoint | null): ShadowSource | null {
+    const { installs } = this.#group.replicated.snapshots;
+    // After a repair, the shadows might be at the right instance, but still have the wrong state.
+    if (installs !== this.#installs) this.#state = null;
+    this.#installs = installs;
     if (this.#state !== null && !this.#canReplayAfter(this.#state.at)) this.#state = null;
     if (this.#state === null && !this.#canReplayAfter(current?.instance ?? -1)) return null;
     const { applied: through, metadata } = this.#group.replicated;

@@ -1,0 +1,66 @@
+// Nothing that a node has derived from a wrong state may outlast its repair, even if the group is idle and stays at its instance.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SUM_EVERY_INSTANCES } from '../../src/engine/group/guards/corruption-check.js';
+import { readLines, writeLines } from '../../src/state/format/json-lines.js';
+import { jsonDraft, type StateMachine } from '../../src/state/state-machine.js';
+import { Cluster } from '../sim/cluster.js';
+
+/** Has no digest, so only its results reveal that the nodes disagree on the price. */
+function till(price: () => number): StateMachine {
+  let total = 0;
+  return {
+    name: 'till',
+    apply: () => {
+      total += price();
+      return { result: total };
+    },
+    query: () => total,
+    snapshot: () => writeLines([total]),
+    restore: async (chunks) => {
+      let read = 0;
+      for await (const line of readLines<number>(chunks)) read = line;
+      return () => {
+        total = read;
+      };
+    },
+    shadow: () => till(price),
+  };
+}
+
+/** Returns a cluster whose node c has the total 2 instead of 1, and doesn't find out before `repair` is called. */
+async function withWrongNode() {
+  let wrongPrice = 2;
+  const cluster = await Cluster.start({ machines: (id) => [till(() => (id === 'c' ? wrongPrice : 1))] });
+  const { proposals, log } = cluster.group('a');
+  const submit = (machine: string, idempotencyKey?: string) =>
+    cluster.result(proposals.submit({ machine, ...jsonDraft(null), idempotencyKey }));
+  cluster.isLost = ({ to, message }) => to === 'c' && message.type === 'progress';
+  await submit('till', 'sale');
+  while (log.applied < SUM_EVERY_INSTANCES) await submit('log');
+  await cluster.run(100);
+  const repair = async (): Promise<void> => {
+    const { applied } = log;
+    wrongPrice = 1;
+    cluster.isLost = () => false;
+    for (const { from, to, group, message } of cluster.sent.filter(({ message }) => message.type === 'progress')) {
+      const sender = { id: from, store: cluster.node(from).main.tracker.storeId };
+      if (to === 'c') cluster.node(to).loop.received(sender, group, message as never);
+    }
+    await cluster.until('c is repaired', () => cluster.events.some(({ name }) => name === 'state-replaced'));
+    assert.equal(cluster.group('c').log.applied, applied);
+  };
+  return { cluster, submit, repair };
+}
+
+test('a checkpoint after a repair does not come from the shadow of the wrong state', async () => {
+  const { cluster, submit, repair } = await withWrongNode();
+  await cluster.result(cluster.group('c').checkpoints.take());
+  await repair();
+  await submit('log');
+  await cluster.run(100);
+  await cluster.result(cluster.group('c').checkpoints.take());
+  cluster.kill('c');
+  await cluster.startNode('c');
+  assert.equal((await cluster.result(cluster.group('c').machines.query('till', null))).answer, 1);
+});
