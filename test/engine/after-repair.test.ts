@@ -1,7 +1,10 @@
 // Nothing that a node has derived from a wrong state may outlast its repair, even if the group is idle and stays at its instance.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MachineWatches } from '../../plugins/feed/machine-watches.js';
 import { SUM_EVERY_INSTANCES } from '../../src/engine/group/guards/corruption-check.js';
+import { Bookmarks } from '../../src/http/bookmarks.js';
+import { FrameCache } from '../../src/http/frame-cache.js';
 import { readLines, writeLines } from '../../src/state/format/json-lines.js';
 import { jsonDraft, type StateMachine } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
@@ -63,4 +66,19 @@ test('a checkpoint after a repair does not come from the shadow of the wrong sta
   cluster.kill('c');
   await cluster.startNode('c');
   assert.equal((await cluster.result(cluster.group('c').machines.query('till', null))).answer, 1);
+});
+
+test('open and new watches of a machine get the repaired answer', async () => {
+  const { cluster, repair } = await withWrongNode();
+  const group = cluster.group('c');
+  const { signal } = new AbortController();
+  const watches = new MachineWatches(group, new FrameCache(1024 * 1024), cluster.node('c').budget, signal);
+  const watch = () =>
+    watches.frames({ machine: 'till', query: null, after: null }, signal, new Bookmarks(group, false));
+  const next = async (frames: ReturnType<typeof watch>) => String((await cluster.result(frames.next())).value?.event);
+  const open = watch();
+  assert.match(await next(open), /"value":2,/);
+  await repair();
+  assert.match(await next(watch()), /"value":1,/);
+  assert.match(await next(open), /"value":1,/);
 });
