@@ -12,7 +12,10 @@ export interface NewRecordOptions {
   readonly isWholePool: boolean;
 }
 
-/** Throws StoreUnusable unless every Redis answers, and no process runs. `mustBeEmpty`: no node may have a cluster. */
+/**
+ * Throws StoreUnusable if a Redis doesn't answer, or a process of the pool is connected to it. With `mustBeEmpty`, it also throws
+ * if a node already has data. Must be called before anything is written, so that a refused command changes no Redis.
+ */
 export async function checkPool(options: NewRecordOptions, mustBeEmpty: boolean): Promise<void> {
   await inEachRedis(options, async (redis, node) => {
     if (await redis.hasProcess())
@@ -24,12 +27,12 @@ export async function checkPool(options: NewRecordOptions, mustBeEmpty: boolean)
         `node ${node} in Redis at ${redis.label} already has data; restore into empty Redis servers, or delete the keys ${redis.keyOf(node, '*')}`,
       );
     }
-    // Detect a Redis that refuses writes. The script fails there, even though this call changes nothing.
+    // Detect a Redis that refuses writes, such as a replica. It rejects any script that could write, though this call doesn't.
     if (options.isWholePool) await redis.readAndUpdate(node, { record: null, changes: new Map(), served: '' });
   });
 }
 
-/** Throws StoreUnusable. */
+/** Writes the record of the cluster `gid` to one Redis after the other, replacing the former one. Throws StoreUnusable. */
 export async function recordCluster(options: NewRecordOptions, gid: string): Promise<void> {
   await inEachRedis(options, async (redis, node) => {
     if (options.isWholePool) return redis.writeRecord(node, recordOf(gid, options.stores.size));
