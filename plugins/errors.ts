@@ -6,7 +6,7 @@ import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify';
 import fp from 'fastify-plugin';
 import { type ErrorCode, PaxmeshError } from '../src/engine/errors.js';
 import type { HttpSocket } from '../src/http/http-socket.js';
-import { forKeyedWrite } from '../src/http/request-rules.js';
+import { forKeyedWrite, forUnroutedRequest } from '../src/http/request-rules.js';
 import { BadCommand, faultOf, PROBLEM_TYPE, problemJson } from '../src/http/schemas/problem.js';
 import { traceOf } from './request-log.js';
 
@@ -140,7 +140,8 @@ export function answerClientError(node: string, error: ClientError, socket: Http
     return;
   }
   const [status, words, detail, code] = refusalOf(error);
-  const body = problemJson(new PaxmeshError(code, detail, { status }));
+  const problem = new PaxmeshError(code, detail, { status });
+  const body = problemJson(answering ? forUnroutedRequest(problem, answering.req) : problem);
   socket.end(
     `HTTP/1.1 ${status} ${words}\r\nPaxmesh-Node: ${node}\r\nContent-Type: ${PROBLEM_TYPE}\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
   );

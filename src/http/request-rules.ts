@@ -226,3 +226,15 @@ export function forKeyedWrite(error: PaxmeshError, raw: IncomingMessage, mount =
     cancel: `${mount}/v1/groups/${isPlacement ? MAIN : group}/proposals${named}`,
   });
 }
+
+/**
+ * Returns the error as the answer to a request that is refused outside of its route, as when no node is available. The request
+ * might name an idempotency key in its header, its address or its body, and an earlier attempt with that key might have been applied.
+ */
+export function forUnroutedRequest(error: PaxmeshError, raw: IncomingMessage, mount = ''): PaxmeshError {
+  if (isWrite(raw) && raw.headers['idempotency-key'] !== undefined) return forKeyedWrite(error, raw, mount);
+  const { rest } = groupPathOf(raw);
+  // A GET or a DELETE of `proposals` has the key in its query.
+  const isAboutKey = rest === 'proposals' ? raw.method !== 'POST' : /^(commands$|proposals\/)/.test(rest);
+  return isAboutKey ? error.forKey() : error;
+}

@@ -143,6 +143,8 @@ test('feeds that are passed on end with a reason, and web pages can read why no 
     outcomes.map(({ type }) => type),
     ['none', 'unknown'],
   );
+  const cancelled = await fetch(`${staying.url}/v1/groups/main/proposals?key=key`, { method: 'DELETE' });
+  assert.match(await cancelled.text(), /"outcome":"unknown"/);
 });
 
 test('a process without a node drops the requests that arrived during a long pause', async (t) => {

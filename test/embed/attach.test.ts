@@ -215,6 +215,31 @@ test('an app that is stopped while its node reads the store ends without an erro
   await attach(server, { ...ALONE, store });
 });
 
+test('a node that is still opening its store does not claim that an idempotency key was never applied', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/paxmesh/v1/groups/main`;
+  const store = new SegmentStore(new MemoryDisk(new MemoryFiles()));
+  const openStore = store.open.bind(store);
+  const outcomeOf = async (method: string, path: string, headers = {}) =>
+    JSON.parse(await (await fetch(url + path, { method, headers })).text()).outcome;
+  let outcomes: readonly string[] = [];
+  store.open = async () => {
+    outcomes = await Promise.all([
+      outcomeOf('POST', '/proposals'),
+      outcomeOf('POST', '/proposals', { 'idempotency-key': 'order-1' }),
+      outcomeOf('POST', '/commands'),
+      outcomeOf('GET', '/proposals/order-1'),
+      outcomeOf('DELETE', '/proposals?key=order-1'),
+    ]);
+    return openStore();
+  };
+  const node = await attach(server, { ...ALONE, store, http: true });
+  afterThisTest(() => node.close());
+  await node.whenReady();
+  assert.deepEqual(outcomes, ['none', 'unknown', 'unknown', 'unknown', 'unknown']);
+});
+
 test('a program can watch a machine before the node has opened its store', async () => {
   const app = Fastify();
   afterThisTest(() => app.close());

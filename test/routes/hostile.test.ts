@@ -65,6 +65,12 @@ describe('hostile clients', () => {
     await otherRequestsSucceed();
   });
 
+  it('a late body has an unknown outcome if an earlier attempt with its key might have been applied', async () => {
+    hurry();
+    const keyed = post(100, '{"a":').replace('\r\n', '\r\nIdempotency-Key: order-1\r\n');
+    assert.match(await converse(keyed), /^HTTP\/1\.1 408 [\s\S]*"outcome":"unknown"/);
+  });
+
   it('headers that never end close the connection', async () => {
     hurry();
     assert.match(await converse('GET /livez HTTP/1.1\r\nHost: localhost\r\n', 'a: b\r\n'), /^HTTP\/1\.1 408 /);
