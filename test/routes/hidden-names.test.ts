@@ -1,4 +1,4 @@
-// In a cluster with tokens, /readyz and /metrics only name what the caller can see.
+// In a cluster with tokens, /readyz, /metrics and refusals only reveal what the caller can see.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { ReadyCheck } from '../../src/engine/views.js';
@@ -85,4 +85,25 @@ test('a new metric cannot show a new kind of name without a token', async () => 
     served.app.metrics.add({ name: `new_${type}`, type, help: 'New', read: () => [[{ topic: 'ledger' }, 1]] });
   assert.deepEqual(namesIn((await ask('/metrics')).body), []);
   assert.equal((await ask('/metrics', OPS)).body.match(/^new_\w+\{topic="ledger"\} 1$/gm)?.length, 2);
+});
+
+test('a refusal does not reveal whether the group exists, or anything about it', async () => {
+  for (const token of [undefined, acme]) {
+    for (const method of ['GET', 'POST'] as const) {
+      const refusalFor = async (group: string) => {
+        const answer = await ask(`/v1/groups/${group}/${method === 'GET' ? 'master' : 'commands'}`, token, method);
+        return [answer.body, Object.keys(answer.headers)];
+      };
+      assert.deepEqual(await refusalFor('secretcorp'), await refusalFor('unknown'));
+    }
+  }
+});
+
+test('a read whose token is removed while it waits learns nothing about the group', async () => {
+  const { token } = (await ask('/v1/tokens', OPS, 'POST', { name: 'leaving', role: 'read' })).json();
+  const waiting = ask('/v1/groups/main/kv?minInstance=1000000&timeoutMs=500', token).then((answer) => answer);
+  const headers = { authorization: `Bearer ${OPS}` };
+  await served.app.inject({ method: 'DELETE', url: '/v1/tokens?name=leaving', headers });
+  const refusal = await waiting;
+  assert.deepEqual([refusal.statusCode, refusal.headers['paxmesh-instance']], [401, undefined]);
 });

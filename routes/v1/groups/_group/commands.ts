@@ -56,9 +56,10 @@ async function withKeys(
 
 /**
  * Until the body is read, it might contain idempotency keys. But in a group that does not exist, no copy of them was
- * applied.
+ * applied. A caller that hasn't passed the checks must not learn whether it exists.
  */
-function mayHaveKeys({ server: { node }, params, body }: FastifyRequest): boolean {
+function mayHaveKeys({ server: { node }, params, body, checkedTokens }: FastifyRequest): boolean {
+  if (checkedTokens === null) return true;
   const { group } = params as { readonly group: string };
   if (node.group(group) === undefined && node.groups.missing(group).code === 'group-not-found') return false;
   return !(body instanceof Buffer) || body.includes('"idempotencyKey"');
