@@ -9,6 +9,7 @@ const ofEngine = (name: string, changes: Planted['changes'], test: string): Muta
 const REPEAT = 'a late repeat has no effect, however its path is spelled';
 const CANCELLED = 'a key that was cancelled where an unknown outcome says never takes effect';
 const WAIT = 'a request that waits gets nothing after its token was removed';
+const OPENING = 'a node that is still opening its store does not claim that an idempotency key was never applied';
 const DEADLINE = 'a request is answered by its deadline while servers are frozen';
 
 export const REQUEST_MUTANTS: readonly Mutant[] = [
@@ -48,6 +49,29 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
     'the tokens are only checked for the usual spelling of a path',
     { 'every-path-needs-a-token': [')', " || request.originalUrl.startsWith('/%'))"] },
     'no spelling of a path gets past the tokens',
+  ),
+  scripted(
+    'a starting node says that a key was never applied',
+    { 'starting-nodes-know-no-outcome': instead('NOT_OPEN') },
+    'test/embed/attach.test.ts',
+    OPENING,
+  ),
+  scripted(
+    'a refusal overlooks a key in the query',
+    { 'keys-can-be-in-the-query': instead('false') },
+    'test/embed/attach.test.ts',
+    OPENING,
+  ),
+  scripted(
+    'a refusal has the headers of its group',
+    {
+      'refusals-hide-the-group': [
+        'done(refusal)',
+        '(request.hostedGroup = app.node.group(request.params.group), done(refusal))',
+      ],
+    },
+    'test/routes/hidden-names.test.ts',
+    'a refusal does not reveal whether the group exists, or anything about it',
   ),
   mutant(
     'a change of members ignores its key',
