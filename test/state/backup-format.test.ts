@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SnapshotDamaged, writeSections } from '../../src/state/format/sections.js';
+import { GROUPS_MAX } from '../../src/state/limits.js';
 import {
   type BackupHeader,
   type BackupValues,
@@ -73,6 +74,13 @@ test('an archive is read as it was written', async () => {
       ['orders', 'a/1', 'd'],
     ],
   });
+});
+
+test('a backup of the maximum number of groups can be read even if the app has many machines', async () => {
+  const small = headerOf(...Array.from({ length: GROUPS_MAX }, (_, at) => `tenant-${at}`));
+  const machines = Array.from({ length: 50 }, (_, at) => `warehouse-stock-${at}`);
+  const header = { ...small, groups: small.groups.map((group) => ({ ...group, machines })) };
+  assert.equal((await read(await collect(writeBackup(header, [])))).groups.length, GROUPS_MAX);
 });
 
 test('an archive that is truncated anywhere, or has a flipped bit, is refused', async () => {

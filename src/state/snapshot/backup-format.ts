@@ -78,7 +78,8 @@ export interface Backup {
 }
 
 const HEADER = 'paxmesh-backup';
-const HEADER_BYTES_MAX = 1024 * 1024;
+/** The header names every machine once for each group. This is enough for 1000 groups with 1000 machines each. */
+const HEADER_BYTES_MAX = 64 * 1024 * 1024;
 const VALUES = 'instances';
 const HOLE = 'hole';
 /** Limit for a piece of the log: one value of the maximum size, plus those that were read together with it. */
