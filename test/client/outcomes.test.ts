@@ -1,0 +1,20 @@
+// A failed write must only have the outcome `none` if no attempt was or can still be applied.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Paxmesh } from '../../packages/client/src/index.js';
+import { answerOf } from '../../src/engine/group/proposals/answers.js';
+import { type PaxmeshError, problemLine } from '../../src/http/schemas/problem.js';
+import { type NotApplied, refused } from '../../src/state/outcome.js';
+
+const urls = 'http://127.0.0.1:1';
+
+test('a refusal in the log that leaves a given key undecided has an unknown outcome', async () => {
+  const put = (code: NotApplied['code']) => {
+    const refusal = answerOf({ instance: 4, index: 0, outcome: refused(code, 'no') }) as PaxmeshError;
+    const fetch = async () => new Response(problemLine(refusal.forKey()));
+    return new Paxmesh({ urls, fetch, timeoutMs: 500 }).kv.put('a', 1, { idempotencyKey: 'k' });
+  };
+  const undecided = ['overloaded', 'unknown-machine', 'needs-upgrade'] as const;
+  await Promise.all(undecided.map((code) => assert.rejects(put(code), { code, outcome: 'unknown' })));
+  await assert.rejects(put('precondition-failed'), { outcome: 'none' });
+});
