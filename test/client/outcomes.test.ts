@@ -1,6 +1,7 @@
 // A failed write must only have the outcome `none` if no attempt was or can still be applied.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { exchange } from '../../packages/client/src/exchange.js';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import { answerOf } from '../../src/engine/group/proposals/answers.js';
 import { type PaxmeshError, problemLine } from '../../src/http/schemas/problem.js';
@@ -17,4 +18,14 @@ test('a refusal in the log that leaves a given key undecided has an unknown outc
   const undecided = ['overloaded', 'unknown-machine', 'needs-upgrade'] as const;
   await Promise.all(undecided.map((code) => assert.rejects(put(code), { code, outcome: 'unknown' })));
   await assert.rejects(put('precondition-failed'), { outcome: 'none' });
+});
+
+test('a write has an unknown outcome if its host becomes unreachable after it was sent', async () => {
+  const send = (syscall: string) => {
+    const cause = Object.assign(new Error(`${syscall} EHOSTUNREACH`), { code: 'EHOSTUNREACH', syscall });
+    const fetch = () => Promise.reject(new TypeError('fetch failed', { cause }));
+    return exchange(fetch, { url: urls, method: 'POST', headers: {}, timeoutMs: 1000 });
+  };
+  await assert.rejects(send('read'), { code: 'unreachable', outcome: 'unknown' });
+  await assert.rejects(send('connect'), { code: 'unreachable', outcome: 'none' });
 });
