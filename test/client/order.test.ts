@@ -87,3 +87,18 @@ test('a refused put is not repeated after a later delete of its key was applied'
   await Promise.all([refused, kv.delete('a'), kv.put('b', 1)]);
   assert.deepEqual(applied, ['delete a', 'put b']);
 });
+
+test('a refused put is not repeated after a later delete of its key has timed out on the node', async () => {
+  const late = '{"status":504,"code":"proposal-timeout","outcome":"unknown","detail":"timed out"}';
+  const applied = new Set<string>();
+  const { kv } = clientOf(async (commands, request) => {
+    return commands.map(({ op }) => {
+      if (request === 0 && op === 'put') return FULL;
+      applied.add(op);
+      return request === 0 ? late : APPLIED;
+    });
+  });
+  const refused = assert.rejects(kv.put('a', 1), { code: 'store-unavailable', outcome: 'none' });
+  await Promise.all([refused, kv.delete('a')]);
+  assert.deepEqual([...applied], ['delete']);
+});

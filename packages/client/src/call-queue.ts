@@ -206,7 +206,7 @@ function isBatch<Item>(items: readonly Item[]): items is Batch<Item> {
   return items.length > 0;
 }
 
-/** Returns the indexes of the failed calls after which a node has run another call with the same `inOrderOf`. */
+/** Returns the indexes of the failed calls after which a node might have run another call with the same `inOrderOf`. */
 function overtakenIn(
   calls: readonly { readonly inOrderOf: string | undefined }[],
   replies: readonly object[],
@@ -214,12 +214,17 @@ function overtakenIn(
   const overtaken = new Set<number>();
   if (!replies.some((reply) => reply instanceof PaxmeshError)) return overtaken;
   const later = new Map<string, object>();
+  const uncertain = new Set<string>();
   for (let index = replies.length - 1; index >= 0; index--) {
     const [inOrderOf, reply] = [calls[index]?.inOrderOf, replies[index]];
     if (inOrderOf === undefined || reply === undefined) continue;
     // If the whole request has failed, all calls have the same error object, and none has overtaken another.
     if ((later.get(inOrderOf) ?? reply) !== reply) overtaken.add(index);
     else if (!isOutage(reply) && !isAboutNode(reply)) later.set(inOrderOf, reply);
+    // A later call that has timed out can still be applied. That keeps the order unless the node has refused this one.
+    if (!(reply instanceof PaxmeshError)) continue;
+    if (reply.outcome !== 'none') uncertain.add(inOrderOf);
+    else if (uncertain.has(inOrderOf)) overtaken.add(index);
   }
   return overtaken;
 }

@@ -166,7 +166,7 @@ export class Call<Sent, Result extends object> {
 
   /**
    * Takes the reply to an attempt. If the call is still open afterwards, it must be sent again. `isOvertaken`: a later call
-   * with its `inOrderOf` has run, so another attempt would break their order.
+   * with its `inOrderOf` might have run, so another attempt could break their order.
    */
   endAttempt(reply: Result | PaxmeshError, isOvertaken: boolean): void {
     if (this.#state === 'over') return;
