@@ -52,3 +52,11 @@ test('moving the window clears old marks', () => {
   assert.equal(once.isNew({ origin: 'a', sequence: WINDOW + 3 }), true);
   assert.equal(once.isNew({ origin: 'a', sequence: 9 }), false);
 });
+
+test('a snapshot remembers the commands of a process that has just passed 2^32 of them', () => {
+  const once = new ExecutedCommands();
+  const ids = [2 ** 32 - 1, 2 ** 32].map((sequence) => ({ origin: 'a', sequence }));
+  for (const id of ids) once.add(id, 0);
+  const saved = ExecutedCommands.of(once.rows());
+  for (const id of ids) assert.equal(saved.isNew(id), false);
+});

@@ -76,7 +76,7 @@ export class ExecutedCommands {
   /** The table as rows, one for each origin. */
   rows(): readonly OriginRow[] {
     return Array.from(this.#origins, ([origin, { bits, newest, seenMs, checksum }]): OriginRow => {
-      const used = Buffer.from(bits.buffer, 0, Math.min(bits.length, (newest >>> 3) + 1));
+      const used = Buffer.from(bits.buffer, 0, usedBytes(newest));
       return { origin, newest, seenMs, checksum, bits: used.toString('base64') };
     });
   }
@@ -85,7 +85,7 @@ export class ExecutedCommands {
     const table = new ExecutedCommands();
     for (const { origin, newest, seenMs, checksum, bits } of rows) {
       const bytes = new Uint8Array(Buffer.from(bits, 'base64'));
-      if (bytes.length !== Math.min(WINDOW / 8, (newest >>> 3) + 1)) {
+      if (bytes.length !== usedBytes(newest)) {
         throw new RangeError(`the window of ${origin} has ${bytes.length} bytes`);
       }
       table.#origins.set(origin, { bits: bytes, newest, seenMs, checksum });
@@ -94,9 +94,14 @@ export class ExecutedCommands {
   }
 }
 
+/** Returns the size of the bitmap without its unused tail. Must not use shifts, because sequences grow beyond 32 bits. */
+function usedBytes(newest: number): number {
+  return Math.min(WINDOW / 8, Math.floor(newest / 8) + 1);
+}
+
 /** Moves the window up to `newest` and clears the slots of the new sequences. */
 function advance(origin: Origin, newest: number): void {
-  const bytes = Math.min(WINDOW / 8, (newest >>> 3) + 1);
+  const bytes = usedBytes(newest);
   if (origin.bits.length < bytes) {
     const { bits } = origin;
     origin.bits = new Uint8Array(Math.min(WINDOW / 8, 2 * bytes));
