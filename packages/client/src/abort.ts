@@ -1,31 +1,44 @@
 import { type Outcome, PaxmeshError } from './errors.js';
 
+const nothing = (): void => undefined;
+
 /** All calls with the same signal share one listener, because platforms warn about a signal with many. */
 const callbacks = new WeakMap<AbortSignal, Set<() => void>>();
 
-/** Calls `callback` when the signal fires, or now if it has fired. Returns a function that removes the callback. */
-export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
-  if (signal === undefined) return () => undefined;
-  if (signal.aborted) callback();
-  const all = callbacks.get(signal) ?? new Set();
-  if (!callbacks.has(signal)) {
-    callbacks.set(signal, all);
-    signal.addEventListener('abort', () => {
-      for (const each of all) each();
-    });
-  }
-  all.add(callback);
-  return () => void all.delete(callback);
+function runCallbacks(this: AbortSignal): void {
+  for (const each of callbacks.get(this) ?? []) each();
 }
 
-const nothing = (): void => undefined;
+/** Calls `callback` when the signal fires, or now if it has fired. Returns a function that removes the callback. */
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+  if (signal?.aborted) callback();
+  if (signal === undefined || signal.aborted) return nothing;
+  const all = callbacks.get(signal) ?? new Set();
+  if (all.size === 0) {
+    callbacks.set(signal, all);
+    signal.addEventListener('abort', runCallbacks, { once: true });
+  }
+  all.add(callback);
+  return () => {
+    // Node.js never garbage-collects a signal of AbortSignal.any that still has a listener.
+    if (all.delete(callback) && all.size === 0) signal.removeEventListener('abort', runCallbacks);
+  };
+}
 
-/** Returns a signal that fires when any of these does. */
-export function either(signal: AbortSignal | undefined, other: AbortSignal): AbortSignal {
-  if (signal === undefined) return other;
-  // Node.js 20 garbage-collects a signal of AbortSignal.timeout that has no listener, and then it never fires.
-  onAbort(signal, nothing);
-  return AbortSignal.any([signal, other]);
+/**
+ * Returns a signal that fires when any of these does, until `forget` is called. AbortSignal.any can't be used, because in
+ * Node.js 20 each call adds to its sources forever, and a client's `closing` signal lasts as long as the process.
+ */
+export function either(...sources: readonly (AbortSignal | undefined)[]): {
+  readonly signal: AbortSignal;
+  readonly forget: () => void;
+} {
+  const controller = new AbortController();
+  const links = sources.map((source) => onAbort(source, () => controller.abort(source?.reason)));
+  const forget = (): void => {
+    for (const unlink of links) unlink();
+  };
+  return { signal: controller.signal, forget };
 }
 
 export function aborted(signal: AbortSignal | undefined, outcome: Outcome = 'none'): PaxmeshError {

@@ -68,33 +68,39 @@ export async function* frames<Frame>(
   request: () => Request,
   mirroring?: Mirroring,
 ): AsyncGenerator<Frame, void> {
-  const signal = either(request().signal, requests.closing);
+  const { signal, forget } = either(request().signal, requests.closing);
   const retries = retriesOf(requests.nodes, mirroring?.onError === undefined ? what : null, FIRST_MS);
   const reports = mirroring && new Reports(requests, what, mirroring);
   let isReported = mirroring?.fromStart === true;
-  for (let failures = 1; ; failures++) {
-    try {
-      for await (const { frame } of framesIn(requests.nodes.stream({ ...request(), signal, failed: retries.failed }))) {
-        retries.served();
-        reports?.clear();
-        isReported = true;
-        failures = 1;
-        if (frame.type === 'members') requests.nodes.membersChanged();
-        yield frame as Frame;
+  try {
+    for (let failures = 1; ; failures++) {
+      try {
+        for await (const { frame } of framesIn(
+          requests.nodes.stream({ ...request(), signal, failed: retries.failed }),
+        )) {
+          retries.served();
+          reports?.clear();
+          isReported = true;
+          failures = 1;
+          if (frame.type === 'members') requests.nodes.membersChanged();
+          yield frame as Frame;
+        }
+      } catch (error) {
+        if (signal.aborted) return;
+        if (newHistory(error) !== null) {
+          // The caller's position is no longer valid. A watch of the state can start over, but a reader that names its history can't.
+          const { watch, gid } = request().query ?? {};
+          if (watch !== true || gid !== undefined) throw error;
+        } else {
+          retries.failed(error);
+          if (reports !== undefined && isReported) reports.add(error);
+          else retries.check(forApp(error));
+        }
       }
-    } catch (error) {
-      if (signal.aborted) return;
-      if (newHistory(error) !== null) {
-        // The caller's position is no longer valid. A watch of the state can start over, but a reader that names its history can't.
-        const { watch, gid } = request().query ?? {};
-        if (watch !== true || gid !== undefined) throw error;
-      } else {
-        retries.failed(error);
-        if (reports !== undefined && isReported) reports.add(error);
-        else retries.check(forApp(error));
-      }
+      await pause(failures < QUICK_FAILURES ? PAUSE_MS : LONG_PAUSE_MS, signal).catch(() => undefined);
     }
-    await pause(failures < QUICK_FAILURES ? PAUSE_MS : LONG_PAUSE_MS, signal).catch(() => undefined);
+  } finally {
+    forget();
   }
 }
 

@@ -141,7 +141,7 @@ export class Lease {
     const over = either(this.#ended.signal, closing);
     while (this.isHeld && !closing.aborted) {
       try {
-        await pause(Math.min(this.#renewInMs, TIMER_MS_MAX), over);
+        await pause(Math.min(this.#renewInMs, TIMER_MS_MAX), over.signal);
         if (this.isHeld) await this.#renew();
       } catch (error) {
         // Other errors may be temporary, so the renewal is retried while there is time.
@@ -149,6 +149,7 @@ export class Lease {
         this.#failure = error;
       }
     }
+    over.forget();
     leases.delete(this);
     // A closed client must not keep the process alive. Leases that were not released then expire.
     clock.clearTimeout(this.#endTimer);

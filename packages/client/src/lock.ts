@@ -1,5 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-import { either } from './abort.js';
+import { either, onAbort } from './abort.js';
 import { isForeign, isOutage, isPaxmeshError } from './errors.js';
 import { randomText } from './idempotency-keys.js';
 import { Lease, whileHeld } from './lease.js';
@@ -83,14 +83,31 @@ export async function acquireLock(
   requests: Requests,
   name: string,
   options: LockOptions = {},
-  { slots, leader }: LockKind = {},
+  kind: LockKind = {},
 ): Promise<Lock> {
   checkName(name);
   checkOptions(options, OPTIONS);
+  const { signal, forget } = either(options.signal, requests.closing);
+  try {
+    const lock = await waitForLock(requests, name, { ...options, signal }, kind);
+    onAbort(lock.signal, forget);
+    return lock;
+  } catch (error) {
+    forget();
+    throw error;
+  }
+}
+
+async function waitForLock(
+  requests: Requests,
+  name: string,
+  options: LockOptions,
+  { slots, leader }: LockKind,
+): Promise<Lock> {
   const { ttlMs = TTL_MS, waitMs = 0, owner = processName(), signal } = options;
   checkTtl(ttlMs);
   checkNumber('waitMs', waitMs, 0);
-  const terms = { holding: { name, owner }, ttlMs, signal: either(signal, requests.closing) };
+  const terms = { holding: { name, owner }, ttlMs, signal };
   const deadline = new Deadline(waitMs);
   const retries = leader?.retries ?? retriesOf(requests.nodes, `lock ${name}`);
   const failed = waitMs === 0 ? undefined : retries.failed;
@@ -113,7 +130,7 @@ export async function acquireLock(
       if (isRefusal(error) && leader?.outlastsRefusals === false) throw error;
       // A proxy's 502 shows that the address is right, although no node has answered yet.
       if (leader === undefined || !(isForeign(error) && isOutage(error))) retries.check(error);
-      await pause(Math.min(RETRY_MS, deadline.leftMs), terms.signal);
+      await pause(Math.min(RETRY_MS, deadline.leftMs), signal);
     }
   }
 }
