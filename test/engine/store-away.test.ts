@@ -30,6 +30,18 @@ for (const which of ['master', 'other']) {
   });
 }
 
+test('a client that wrote through a node without its store reads its own write on another node', async () => {
+  const cluster = await Cluster.start({ machines: () => [counter()] });
+  const [id = '', other = ''] = cluster.others;
+  await cluster.stopStore(id);
+  const { proposals } = cluster.group(id);
+  await cluster.result(proposals.submit(count('one')));
+  const options = { read: 'local', minInstance: proposals.answeredThrough } as const;
+  const readOn = (node: string) => cluster.result(cluster.group(node).machines.query('tally', null, options));
+  await assert.rejects(readOn(id), { code: 'store-unavailable' });
+  assert.deepEqual((await readOn(other)).answer, ['one']);
+});
+
 test('a command takes effect once if the connection breaks before its outcome arrives', async () => {
   const cluster = await Cluster.start({ machines: () => [counter()] });
   const [id = ''] = cluster.others;

@@ -309,6 +309,7 @@ test('a node without its store answers when the events are appended, and not bef
     }),
   );
   assert.deepEqual([await events(cluster.master), log.completedAt(instanceId, '')], [['x'], instanceId + 1]);
+  assert.equal(cluster.group(node).proposals.answeredThrough, instanceId + 1);
 });
 
 test('a node without its store also says when only the events are late', async () => {

@@ -25,9 +25,11 @@ export class OutcomeReports {
   readonly #waiting = new Map<string, { readonly node: NodeId; readonly until: Millis }>();
 
   readonly #hold: Hold;
+  readonly #lastApplied: () => InstanceId;
 
-  constructor(hold: Hold) {
+  constructor(hold: Hold, lastApplied: () => InstanceId) {
     this.#hold = hold;
+    this.#lastApplied = lastApplied;
   }
 
   /** Reports the outcomes of commands with this origin to the node. */
@@ -56,7 +58,8 @@ export class OutcomeReports {
         this.#hold(own, now + Math.min(EVENTS_MS_MAX, (until - now) / 2), (held) => {
           const reported = [...outcomes];
           for (const { index, outcome } of held) reported[index] = outcome;
-          send(node, { type: 'outcomes', origin, instance, json: reportTo(origin, commands, reported) });
+          const json = reportTo(origin, commands, reported);
+          send(node, { type: 'outcomes', origin, instance, applied: this.#lastApplied(), json });
         });
       }
     }
