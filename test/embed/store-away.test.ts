@@ -38,3 +38,7 @@ test('the others write for clients of its HTTP API', async () => {
   assert.ok(answer.ok, await answer.text());
   assert.equal(await b.kv.get('seat'), 'ada');
 });
+
+test('the app cannot propose a value that its own reads would miss', async () => {
+  await assert.rejects(a.propose('ada', { timeoutMs: 200 }), { code: 'store-unavailable', outcome: 'none' });
+});
