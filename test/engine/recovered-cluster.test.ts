@@ -7,7 +7,7 @@ import { gather } from '../../src/engine/offline/gather-groups.js';
 import { planRecovery } from '../../src/engine/offline/recover-group.js';
 import { Halt, jsonDraft, type StateMachine } from '../../src/state/state-machine.js';
 import { nameOf } from '../../src/state/system/groups.js';
-import { Cluster } from '../sim/cluster.js';
+import { Cluster, type SentMessage } from '../sim/cluster.js';
 import { backupOf, isReady, post, valuesAt } from './kept-log.js';
 
 const YEAR_MS = 365 * 24 * 3_600_000;
@@ -291,4 +291,35 @@ test('a group that takes the name of one that a restore has lost has higher fenc
   const cluster = await Cluster.start({ ...OPTIONS, backup, seed: 2 });
   await cluster.result(cluster.node('a').groups.add('acme'));
   assert.ok((await nextFence(cluster)) > lost);
+});
+
+test('a node keeps the group that it has recovered if its store fails while it tells main', async () => {
+  const cluster = await Cluster.start({ ...OPTIONS, groups: ['main', 'orders'] });
+  const [id = '', other = ''] = cluster.others;
+  await cluster.until('the group runs', () => isReady(cluster, id));
+  const value = { machine: 'log', ...jsonDraft(17) };
+  const { instanceId } = await cluster.result(cluster.group(id, 'orders').proposals.submit(value));
+  cluster.kill(id);
+  await recover(cluster, id, 'second', 'orders');
+
+  // The first forward is lost, so the node only hears the outcome from a peer, while its store is down.
+  const isForward = ({ from, message }: SentMessage) => from === id && message.type === 'forward';
+  cluster.isLost = isForward;
+  cluster.sent.length = 0;
+  await cluster.startNode(id);
+  await cluster.until('the node reports its recovery', () => cluster.sent.some(isForward));
+  const startStore = await cluster.stopStore(id);
+  cluster.isLost = () => false;
+  await cluster.until('the node has the outcome', () =>
+    cluster.sent.some(({ message }) => message.type === 'outcomes'),
+  );
+  await cluster.run(10);
+
+  // It takes a while to catch up with main.
+  cluster.mute(id);
+  startStore();
+  await cluster.run(4000);
+  cluster.reconnect(id);
+  await cluster.until('the group is back', () => cluster.node(other).group('orders')?.gid === 'second');
+  assert.ok(cluster.group(other, 'orders').log.applied > instanceId);
 });

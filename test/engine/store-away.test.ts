@@ -122,3 +122,19 @@ test('a node without its store refuses what needs its own state, and rights that
   );
   assert.throws(() => cluster.node(id).tokens.mustBeCurrent(), { code: 'store-unavailable' });
 });
+
+test('a node that loses its store while it removes a group does not report success while the group runs', async () => {
+  const cluster = await Cluster.start({ nodes: ['a', 'b', 'c', 'd', 'e'] });
+  const host = cluster.others.at(-1) ?? '';
+  const id = cluster.others.at(-2) ?? '';
+  await cluster.result(cluster.node(id).groups.add('orders', { members: [host] }));
+  // The first forward is lost, so the node only hears the outcome from a peer.
+  cluster.isLost = ({ message }) => message.type === 'forward';
+  cluster.sent.length = 0;
+  const removal = cluster.node(id).groups.remove('orders', { timeoutMs: 8000 });
+  await cluster.until('the removal is on its way', () => cluster.sent.some(cluster.isLost));
+  cluster.mute(host);
+  await cluster.stopStore(id);
+  cluster.isLost = () => false;
+  await assert.rejects(cluster.result(removal), { code: 'proposal-timeout', outcome: 'committed' });
+});

@@ -152,6 +152,8 @@ export class GroupReconciler {
       if (predecessor === null || this.#listed.find(predecessor.id) === undefined) continue;
       const command: GroupsCommand = { op: 'continue', id: predecessor.id, successor, node: self, at: predecessor.at };
       await main().proposals.submitSystem(GROUPS, jsonDraft(command));
+      // If the store has failed since, the outcome came from a peer, and this node's list still has the old id.
+      await main().machines.barrier();
     }
   }
 
