@@ -123,6 +123,29 @@ test('a node without its store refuses what needs its own state, and rights that
   assert.throws(() => cluster.node(id).tokens.mustBeCurrent(), { code: 'store-unavailable' });
 });
 
+test('a node without its store does not deny that a newer group exists', async () => {
+  const cluster = await Cluster.start();
+  const [id = '', other = ''] = cluster.others;
+  await cluster.until('the node knows the groups', () =>
+    cluster
+      .node(id)
+      .ready()
+      .every(({ ok }) => ok),
+  );
+  await cluster.stopStore(id);
+  await cluster.result(cluster.node(other).groups.add('orders', { members: [other] }));
+  assert.equal(cluster.node(id).groups.missing('orders').code, 'catching-up');
+});
+
+test('a node without its store does not claim that the master has released its lease', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  const [id = ''] = cluster.others;
+  await cluster.stopStore(id);
+  // The node misses the renewals, so the lease seems to have run out.
+  await cluster.run(2000);
+  await assert.rejects(cluster.result(cluster.group(id).master.release()), { code: 'store-unavailable' });
+});
+
 test('a node that loses its store while it removes a group does not report success while the group runs', async () => {
   const cluster = await Cluster.start({ nodes: ['a', 'b', 'c', 'd', 'e'] });
   const host = cluster.others.at(-1) ?? '';
