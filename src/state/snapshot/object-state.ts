@@ -1,5 +1,6 @@
-// Validates and checksums the state of a machine from `defineMachine`. Its snapshots use the serializer of Node.js, which
-// silently turns an instance of a class into a plain object, so this walk refuses everything that wouldn't be restored unchanged.
+// Validates, checksums and restores the state of a machine from `defineMachine`. Its snapshots use the serializer of Node.js,
+// which silently turns an instance of a class into a plain object, so the walk refuses the types that wouldn't be restored.
+import { DefaultDeserializer } from 'node:v8';
 import { crc32 } from 'node:zlib';
 import { mix, sumOfText } from '../tables/text-bytes.js';
 
@@ -40,6 +41,23 @@ export function sumOfState(state: unknown): StateSum {
     const problem = `state${path} ${message}; a state can contain JSON, Map, Set, Date, bigint, bytes and undefined`;
     return { sum: 0, values: walk.values, problem };
   }
+}
+
+/**
+ * Like `v8.deserialize`, but each array of bytes gets its own ArrayBuffer. By default they are all views into the snapshot, so
+ * `new DataView(bytes.buffer)` would access other memory than on a node that has replayed the log.
+ */
+export function deserializeState(snapshot: Uint8Array): unknown {
+  const deserializer = new DefaultDeserializer(snapshot) as DefaultDeserializer & { _readHostObject(): Uint8Array };
+  const readView = deserializer._readHostObject.bind(deserializer);
+  deserializer._readHostObject = () => ownCopyOf(readView());
+  deserializer.readHeader();
+  return deserializer.readValue();
+}
+
+function ownCopyOf(view: Uint8Array): Uint8Array {
+  const copy = new Uint8Array(view);
+  return Buffer.isBuffer(view) ? Buffer.from(copy.buffer) : copy;
 }
 
 class Walk {
