@@ -1,20 +1,26 @@
-// Runs the benchmarks one after the other, and writes docs/benchmarks.md. `npm run bench:report -- [PROGRAM]`, where PROGRAM runs the nodes
-// of PhxPaxos as bench/phxpaxos.cpp describes.
+// Runs the benchmarks one after the other, and writes docs/benchmarks.md.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { availableParallelism, cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { fail, print } from '../scripts/program.js';
+import { fail, parseOptions, print } from '../scripts/program.js';
 import { median, quantile } from './figures.js';
 import { ROOT } from './process.js';
+
+const USAGE = `usage: npm run bench:report -- [--phxpaxos PROGRAM]
+
+Runs the benchmarks, which takes about 25 minutes on an idle machine, and writes docs/benchmarks.md. Redis, etcd and JetStream are
+left out unless their servers and clients are installed, and the page then says what is missing.
+
+  --phxpaxos PROGRAM  also measures PhxPaxos, with a build of bench/phxpaxos.cpp`;
 
 const SYNCS = 500;
 const BLOCK = Buffer.alloc(512);
 /** If other programs use more CPU than this, the figures would be meaningless. */
 const BUSY_SHARE_MAX = 0.15;
 
-const [phxpaxos] = process.argv.slice(2);
+const { phxpaxos } = parseOptions(USAGE, { phxpaxos: { type: 'string' } });
 const busyShare = await measureBusyShare();
 if (busyShare > BUSY_SHARE_MAX) fail(`other programs use ${Math.round(100 * busyShare)}% of the CPU; stop them first`);
 
@@ -84,6 +90,7 @@ These programs in \`bench/\` print their own tables. Start them with \`node dist
 |---|---|
 | \`distance\` | writes with a delay between the nodes |
 | \`failover\` | the time without commits when the master dies or freezes |
+| \`timers\` | how long it takes to fire 10,000 timers that are due together, and the latency of concurrent writes |
 `;
 writeFileSync(join(ROOT, 'docs/benchmarks.md'), page);
 print('wrote docs/benchmarks.md');
