@@ -79,7 +79,7 @@ class ProcessDisk extends MemoryDisk {
   }
 
   override async open(path: string, mode: OpenMode): Promise<DiskFile> {
-    // Lets other events run first, and stops here if the process has died.
+    // Yields to the simulator, so that a process that has died never gets past this line.
     await this.#wait(0);
     const opened = await super.open(path, mode);
     const file = this.files.get(path) as MemoryFile;
