@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { FastifyReply } from 'fastify';
 import fp from 'fastify-plugin';
 import { LastCopy, PaxmeshError } from '../src/engine/errors.js';
-import { watchClient } from '../src/http/http-socket.js';
+import { watchClient, whenClosed } from '../src/http/http-socket.js';
 import { CONNECTION_GRACE_MS, DRAIN_MS_MAX, HANDOVER_MS_MAX } from '../src/http/limits.js';
 
 declare module 'fastify' {
@@ -35,7 +35,7 @@ class Lifecycle {
   async whileConnected<T>(reply: FastifyReply, wait: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const controller = new AbortController();
     const left = (): void => controller.abort();
-    reply.raw.once('close', left);
+    whenClosed(reply.raw, left);
     let forget: () => boolean = () => false;
     const closing = new Promise<never>((_resolve, reject) => {
       forget = this.onClosing(() => {

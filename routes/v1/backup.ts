@@ -2,6 +2,7 @@
 // file does not look complete.
 import { Readable } from 'node:stream';
 import type { FastifyPluginAsync } from 'fastify';
+import { whenClosed } from '../../src/http/http-socket.js';
 import { operations } from '../../src/http/operations.js';
 import { PaxmeshError } from '../../src/http/schemas/problem.js';
 import { Type } from '../../src/http/schemas/type.js';
@@ -30,7 +31,7 @@ const backupRoutes: FastifyPluginAsync = async (app) => {
       if (isBusy) throw new PaxmeshError('overloaded', 'another backup is already running on this node');
       isBusy = true;
       const ended = new AbortController();
-      reply.raw.once('close', () => {
+      whenClosed(reply.raw, () => {
         ended.abort();
         isBusy = false;
       });

@@ -5,6 +5,7 @@ import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { jsonScan, MalformedJson, parseJson } from '../base/json-text.js';
 import { ANSWER_MICROS, type WorkBudget } from '../engine/loop/work-budget.js';
+import { whenClosed } from './http-socket.js';
 import { LINES_TYPE } from './schemas/batch.js';
 import { invalidRequest, PaxmeshError } from './schemas/problem.js';
 
@@ -76,7 +77,7 @@ function boundBodies(app: FastifyInstance): void {
   const counterOf = ({ raw }: Pick<FastifyReply, 'raw'>): ((more: number) => boolean) => {
     let taken = 0;
     let isOver = false;
-    raw.once('close', () => {
+    whenClosed(raw, () => {
       bytes -= taken;
       isOver = true;
     });

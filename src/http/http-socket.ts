@@ -12,12 +12,24 @@ export function isAnswering(socket: HttpSocket): boolean {
 }
 
 /**
- * Makes the response emit `close` when the client disconnects. node:http doesn't do that for a pipelined request that is still
- * queued behind earlier ones.
+ * Calls `listener` when the response has been sent or its client has disconnected, or immediately if that has already happened.
+ *
+ * Routes and hooks must use this instead of listening for `close`. The client can leave during any earlier wait, including one in
+ * a hook of an embedding app. The event would then never come, and whatever the request holds would never be freed.
+ */
+export function whenClosed(response: ServerResponse, listener: () => void): void {
+  if (response.destroyed) listener();
+  else response.once('close', listener);
+}
+
+/**
+ * Closes the response when the client disconnects. node:http doesn't do that for a pipelined request that is still queued behind
+ * earlier ones.
  */
 export function watchClient({ socket }: IncomingMessage, response: ServerResponse): void {
-  if (response.socket !== null) return;
-  const left = () => response.emit('close');
-  socket.setMaxListeners(0).once('close', left);
+  if (response.socket !== null || response.destroyed) return;
+  const left = () => void response.destroy().emit('close');
   response.once('close', () => socket.off('close', left));
+  if (socket.destroyed) left();
+  else socket.setMaxListeners(0).once('close', left);
 }

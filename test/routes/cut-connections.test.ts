@@ -2,15 +2,18 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, it } from 'node:test';
+import { WAITING_SHARE } from '../../src/engine/limits.js';
 import { until } from '../until.js';
 import { type ServedNode, serveNode } from './served-node.js';
+
+const MEMORY_FOR_ANSWERS = 1_000_000;
 
 describe('a caller that is gone', () => {
   let app: ServedNode['app'];
   let main: ServedNode['main'];
   let url: string;
   beforeEach(async () => {
-    ({ app, main } = await serveNode());
+    ({ app, main } = await serveNode({ memory: { bytes: MEMORY_FOR_ANSWERS / WAITING_SHARE } }));
     url = `${await app.listen({ port: 0, host: '127.0.0.1' })}/v1/groups/main`;
   });
   afterEach(() => app.close());
@@ -38,5 +41,23 @@ describe('a caller that is gone', () => {
   it('keeps no lock', async () => {
     await cut('PUT', '/locks?name=l', { owner: 'a', ttlMs: 60_000 });
     await until('the lock is free', async () => (await fetch(`${url}/locks?name=l`)).status === 404);
+  });
+
+  it('keeps none of the memory that its answer would have needed', async () => {
+    const value = 'x'.repeat(90_000);
+    const { instanceId } = await main.proposals.submit({ machine: 'log', encoding: 'utf8', bytes: Buffer.from(value) });
+    const { log } = main;
+    const instance = log.instance.bind(log);
+    for (let bytes = 0; bytes <= MEMORY_FOR_ANSWERS; bytes += value.length) {
+      const requested = once(app.server, 'request');
+      log.instance = async (id) => {
+        const [, response] = await requested;
+        await once(response.destroy(), 'close');
+        return instance(id);
+      };
+      await assert.rejects(fetch(`${url}/instances/${instanceId}`), { message: 'fetch failed' });
+    }
+    log.instance = instance;
+    assert.equal((await fetch(`${url}/instances/${instanceId}`)).status, 200);
   });
 });

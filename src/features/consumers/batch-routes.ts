@@ -6,6 +6,7 @@ import { RENEW_EVERY_MS } from '../../../packages/client/src/consumer-limits.js'
 import type { GroupApi } from '../../engine/api.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import { isFull, sendJson } from '../../http/bodies.js';
+import { whenClosed } from '../../http/http-socket.js';
 import { ask } from '../../http/machine-requests.js';
 import { operations, stateRead } from '../../http/operations.js';
 import { passedOn } from '../../http/passed-on.js';
@@ -143,8 +144,6 @@ async function lend(lenders: Lenders, pages: SharedPages, request: FastifyReques
   const { group, server, headers } = request;
   const { lendMs = LEND_MS } = request.query as Query;
   const isStream = headers.accept?.includes('text/event-stream') === true;
-  let hasLeft = false;
-  reply.raw.once('close', () => (hasLeft = true));
   // The token might be removed during the wait, so check it again. Its refusal also replaces errors, which could reveal state.
   const { lender, loan } = await borrow(lenders, request, reply).catch((error: unknown) => {
     throw server.tokenRefusal(request) ?? error;
@@ -162,14 +161,14 @@ async function lend(lenders: Lenders, pages: SharedPages, request: FastifyReques
     // The consumer can have been deleted and created again during the wait.
     checkExpected(loan.partition, request);
     const batch = await readBatch(loan.partition, pages, request);
-    if (reply.sent || hasLeft) throw new PaxmeshError('catching-up', 'the batch was not read in time');
+    if (reply.sent || reply.raw.destroyed) throw new PaxmeshError('catching-up', 'the batch was not read in time');
     lender.begin(loan, lendMs, recorderOf(batch, request));
     if (!isStream) return sendJson(reply, batch.json);
     const count = reply.byteCounter();
     const event = eventOf(batch.json);
     const { length } = event;
     if (!count(length)) throw isFull();
-    reply.raw.once('close', () => lender.hungUp(loan));
+    whenClosed(reply.raw, () => lender.hungUp(loan));
     const events = eventsOf(event, loan, () => count(-length));
     return reply.headers(EVENT_HEADERS).send(Readable.from(events, { objectMode: false }));
   } catch (error) {
