@@ -1,4 +1,4 @@
-// One small program for every runtime: a watch, a lock and a stream. It imports nothing but the client.
+// One small program for every runtime: a watch, a lock, a stream and an aborted call. It imports nothing but the client.
 import { Paxmesh, type PaxmeshError } from '../../packages/client/src/index.js';
 
 const failure = (call: Promise<unknown>): Promise<PaxmeshError> => call.then(Promise.reject, (error) => error);
@@ -20,8 +20,12 @@ export async function tryClient(url: string, name: string, paxmesh = new Paxmesh
   await stream.append({ order: 17 });
   for (const { value } of (await stream.read()).values) await paxmesh.kv.put(`${name}/stream`, value);
   const keys = await watched;
+  const stopping = new AbortController();
+  const waiting = failure(paxmesh.lock(name, { waitMs: 3000, signal: stopping.signal }));
+  stopping.abort();
+  const stopped = await waiting;
   await lock.release();
-  return `${code}; ${keys}`;
+  return `${code}; ${keys}; ${stopped.code}`;
 }
 
 /** Returns the outcome of a write that no node can have received. */

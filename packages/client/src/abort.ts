@@ -3,25 +3,36 @@ import { type Outcome, PaxmeshError } from './errors.js';
 const nothing = (): void => undefined;
 
 /** All calls with the same signal share one listener, because platforms warn about a signal with many. */
-const callbacks = new WeakMap<AbortSignal, Set<() => void>>();
+const listeners = new WeakMap<AbortSignal, Listener>();
 
-function runCallbacks(this: AbortSignal): void {
-  for (const each of callbacks.get(this) ?? []) each();
+interface Listener {
+  readonly callbacks: Set<() => void>;
+  readonly run: () => void;
+}
+
+/** Each signal needs its own function, because Cloudflare Workers with an older compatibility date don't pass it as `this`. */
+function newListener(): Listener {
+  const callbacks = new Set<() => void>();
+  const run = (): void => {
+    for (const each of callbacks) each();
+  };
+  return { callbacks, run };
 }
 
 /** Calls `callback` when the signal fires, or now if it has fired. Returns a function that removes the callback. */
 export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal?.aborted) callback();
   if (signal === undefined || signal.aborted) return nothing;
-  const all = callbacks.get(signal) ?? new Set();
-  if (all.size === 0) {
-    callbacks.set(signal, all);
-    signal.addEventListener('abort', runCallbacks, { once: true });
+  const listener = listeners.get(signal) ?? newListener();
+  const { callbacks, run } = listener;
+  if (callbacks.size === 0) {
+    listeners.set(signal, listener);
+    signal.addEventListener('abort', run, { once: true });
   }
-  all.add(callback);
+  callbacks.add(callback);
   return () => {
     // Node.js never garbage-collects a signal of AbortSignal.any that still has a listener.
-    if (all.delete(callback) && all.size === 0) signal.removeEventListener('abort', runCallbacks);
+    if (callbacks.delete(callback) && callbacks.size === 0) signal.removeEventListener('abort', run);
   };
 }
 
