@@ -122,15 +122,32 @@ test('a signal does not give a program more time after its lock was lost', async
 
 const ON_LINUX = { skip: process.platform !== 'linux' && 'needs the script command of util-linux' };
 
-test('in a terminal, a lost lock ends a process that outlives its parent, even without ps', ON_LINUX, async () => {
+/** Ends the lock of a shell that runs STUBBORN in a terminal. `node` is the start of the command line. Returns whether STUBBORN survived. */
+async function survivesInTerminal(node: string): Promise<boolean> {
   const { env, paxmesh } = await world();
-  const line = `PATH=/nowhere "$NODE" "$CLI" lock billing --ttl 3s -- /bin/sh -c '"$NODE" -e "$STUBBORN"; true'`;
-  const variables = { ...env, SHELL: '/bin/sh', NODE: process.execPath, CLI, STUBBORN };
+  const line = `${node} "$CLI" lock billing --ttl 3s -- /bin/sh -c '"$NODE" -e "$STUBBORN"; true'`;
+  const variables = { ...env, SHELL: '/bin/sh', NODE: process.execPath, CLI, STUBBORN, HIDE_PROC };
   const terminal = watched(spawn('script', ['-qc', line, '/dev/null'], { env: variables }));
   const exited = once(terminal, 'exit');
   const worker = await takeLockFrom(terminal.stdout, paxmesh);
   await exited;
-  assert.equal(isRunning(worker), false);
+  return isRunning(worker);
+}
+
+test('in a terminal, a lost lock ends a process that outlives its parent, even without ps', ON_LINUX, async () => {
+  assert.equal(await survivesInTerminal('PATH=/nowhere "$NODE"'), false);
+});
+
+/** A module that hides /proc from Node.js, as on macOS. It can't be unmounted, because `ps` needs it on Linux. */
+const HIDE_PROC = `data:text/javascript,import fs from 'node:fs'; import module from 'node:module';
+for (const name of ['existsSync', 'readdirSync']) {
+  const original = fs[name];
+  fs[name] = (path, ...rest) => original(String(path).replace('/proc', '/no-proc'), ...rest);
+}
+module.syncBuiltinESMExports();`;
+
+test('in a terminal, a lost lock ends a process that outlives its parent, even without /proc', ON_LINUX, async () => {
+  assert.equal(await survivesInTerminal('"$NODE" --import "$HIDE_PROC"'), false);
 });
 
 test('paxmesh lock exits with the status of its program even if the release is refused', async () => {
