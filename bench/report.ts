@@ -61,8 +61,8 @@ during the slowest commits. It sleeps while it waits for a disk or for a peer, a
 
 ${phxpaxos === undefined ? 'This run left PhxPaxos out.' : run('phxpaxos', phxpaxos, '7', '1')}
 
-Paxmesh can't match PhxPaxos for a lone commit: three bare Node.js processes that only pass a message and sync a write already need
-more CPU time than it does.
+Paxmesh can't match PhxPaxos for a lone commit: three bare Node.js processes that only pass a message and sync a write already use
+more CPU time than PhxPaxos needs for the whole commit.
 
 ## Feed subscribers
 

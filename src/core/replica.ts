@@ -1,7 +1,7 @@
-// One group's Paxos on one node: acceptor, proposer and learner of the open instance. `step` is a pure function of the inputs
-// so far and the time it is given; everything it wants done is in `out` (effects.ts).
-// Instances run one after the other: i + 1 opens when i is closed here, with the members that i has left behind.
-// No query takes a time, because the replica's clock isn't the one that the rest of the node uses (EventLoop.peersNow).
+// One group's Paxos on one node: acceptor, proposer and learner of the open instance. `step` is deterministic and does no I/O.
+// It depends only on the inputs so far and the time it is given, and lists what its caller must do in `out` (effects.ts).
+// Instances run one after the other: i + 1 opens when i is closed here, with the members that are in force after i.
+// Getters have no `now` parameter, because the replica's clock isn't the one that the rest of the node uses (EventLoop.peersNow).
 import { Acceptor, type OwnVote } from './acceptor.js';
 import { type Ballot, compareBallots, sameBallot } from './ballot.js';
 import type { ChecksumFunction } from './checksum.js';
@@ -159,7 +159,7 @@ export class Replica implements ProposerContext {
     return this.missing <= 1;
   }
 
-  /** Whether the log of this peer has differed a short time ago. Only a majority knows which log is right. */
+  /** Whether this peer's log recently differed from ours. Only a majority knows which log is right. */
   hasOtherLog(peer: NodeId): boolean {
     return this.#lag.hasOtherLog(peer);
   }
@@ -183,7 +183,7 @@ export class Replica implements ProposerContext {
     return this.#proposer.skipsPrepare;
   }
 
-  /** When to call `step` with a tick, or null if this replica waits for no time. */
+  /** When to call `step` with a tick, or null if no timer is pending. */
   get wakeAt(): Millis | null {
     if (this.#isHalted) return null;
     const idleAskAt = this.mayVote ? null : this.#idleAskAt;
@@ -454,8 +454,8 @@ export class Replica implements ProposerContext {
   }
 
   /**
-   * Compares a peer's checksum with the own one. Nothing is taken from a peer whose log differs. One such peer may itself be
-   * the damaged one, so this replica halts only when the voters that do not differ are no quorum.
+   * Compares a peer's checksum with ours. Nothing is learned from a peer whose log differs. One such peer may itself be
+   * the damaged one, so this replica halts only when the other voters can't form a quorum without those that differ.
    */
   #agrees(peer: NodeId, store: StoreId | null, mine: number, theirs: number, now: Millis, out: Effects): boolean {
     if (mine === theirs) return true;

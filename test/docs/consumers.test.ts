@@ -51,7 +51,7 @@ test('the programs of docs/consumers.md compile strictly and print what it shows
       assert.equal(sent.size, MAILS);
       assert.deepEqual(
         values.map(({ value }) => value),
-        [{ stream: 'mail/bad', revision: 1, error: 'the mail server has answered 400' }],
+        [{ stream: 'mail/bad', revision: 1, error: 'the mail server returned 400' }],
       );
     },
   }));

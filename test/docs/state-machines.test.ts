@@ -32,9 +32,10 @@ test('the typed machines of docs/state-machines.md compile and run', async (cont
   await using node = await createTestNode({ machines: [seats, ledger, holds] });
   assert.deepEqual(await book(node), { result: 1, guest: 'ada' });
   assert.deepEqual(await deposit(node), { result: 50, accounts: ['ada'] });
-  await node.machine('holds').propose({ type: 'hold', seat: 'A1' });
+  await node.machine('holds').propose({ type: 'hold', seat: 'A1', guest: 'ada' });
   await node.advance(600_000);
-  await assert.rejects(node.machine('holds').propose({ type: 'pay', seat: 'A1' }), /has expired/);
+  await node.machine('holds').propose({ type: 'hold', seat: 'A1', guest: 'bob' });
+  await assert.rejects(node.machine('holds').propose({ type: 'pay', seat: 'A1', guest: 'ada' }), /has expired/);
   await using other = await createTestNode({ machines: [withEvents.seats] });
   const counting = withEvents.countTickets(other);
   await other.consumer('tickets').reached(await other.machine('seats').propose({ seat: 'A1', guest: 'ada' }));

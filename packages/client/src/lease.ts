@@ -175,7 +175,7 @@ export class Lease {
     this.#scheduleEnd();
   }
 
-  /** Resolves when it has ended in the cluster, or within RELEASE_MS if the cluster is unavailable. It then stays held until it expires. */
+  /** Releases the lease. If no node answers within RELEASE_MS, this resolves anyway, and the lease stays held until it expires. */
   release(): Promise<void> {
     this.#end('was released');
     return releaseLease(this.#requests, this.#terms.holding, this.fence, this.#gid);
@@ -229,7 +229,7 @@ export function whileHeld(requests: Requests, lease: Lease, ifLock: string): Req
     nodes: requests.nodes,
     command: async (command, options) => {
       lease.check();
-      // The fence and the command's own positions must both be from the current history, so name the gid that isn't.
+      // A request has only one gid. If the lease's or the command's is outdated, send that one, so that the cluster refuses the write.
       const gid = lease.gid === requests.nodes.gid ? (command.gid ?? lease.gid) : lease.gid;
       return requests.command({ ...command, gid, ifLock }, options);
     },

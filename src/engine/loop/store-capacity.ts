@@ -280,12 +280,14 @@ export class StoreCapacity {
     const portion = this.#portionBytes;
     const spent = this.#spentBytes;
     // A large value can still arrive here, because its proposer learns this node's level with a delay. It must not use up the
-    // portions of lower levels, so one entry raises the count at most to `end`, where the present level ends. In two cases, only
-    // ENTRY_BYTES are counted: for the first entry below the low-water mark, which was admitted while there was space, and in the
-    // last portion, which must stay available for a change of the retention.
-    const end = portion * (LEVEL_ENDS.find((each) => spent < each * portion) ?? 0);
-    const next = spent === 0 || end === this.lastReserveBytes ? spent : spent + valueBytes;
-    this.#spentBytes = Math.max(spent, Math.min(next + ENTRY_BYTES, end));
+    // portions of lower levels, so one entry raises the count at most to the end of the present level.
+    const levelEnd = portion * (LEVEL_ENDS.find((each) => spent < each * portion) ?? 0);
+    // The first entry was admitted while there was still space, so its size doesn't count.
+    const isFirstBelowLowWater = spent === 0;
+    // Neither does the size of an entry in the last portion, which must stay available for a change of the retention.
+    const isLastPortion = levelEnd === this.lastReserveBytes;
+    const counted = ENTRY_BYTES + (isFirstBelowLowWater || isLastPortion ? 0 : valueBytes);
+    this.#spentBytes = Math.max(spent, Math.min(spent + counted, levelEnd));
     if (isMove) this.#overdrawnBytes += this.#spentBytes - spent;
   }
 

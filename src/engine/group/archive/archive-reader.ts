@@ -99,9 +99,11 @@ export class ArchiveReader {
   }
 
   /**
-   * Returns the first moved instance with this time (in milliseconds since 1970) or a later one, or else the end of the archive.
-   * If that's the archive's oldest instance, an earlier match might be gone, so this returns 0. If a hole comes right before it,
-   * this returns the beginning of the hole. As with LogQueries.firstAt, a reader that begins there is told about the gap.
+   * Returns where a reader that starts at `wallMs` (in milliseconds since 1970) should begin. That's normally the first archived
+   * instance at or after that time, or the end of the archive if there's none. In two cases an earlier match might be gone, so the
+   * result points into the gap, and the reader is told about it as with LogQueries.firstAt:
+   * - If the match is the archive's oldest instance, this returns 0.
+   * - If a hole comes right before the match, this returns the beginning of the hole.
    */
   async firstAt(wallMs: Millis): Promise<InstanceId> {
     let from: InstanceId | null = null;
