@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { InstanceId, NodeId } from '../../src/core/ids.js';
+import type { LogStore } from '../../src/engine/log-store.js';
 import { continueGroup } from '../../src/engine/offline/continue-group.js';
-import { gather } from '../../src/engine/offline/gather-groups.js';
+import { gather, planGathering } from '../../src/engine/offline/gather-groups.js';
 import { planRecovery } from '../../src/engine/offline/recover-group.js';
 import { Halt, jsonDraft, type StateMachine } from '../../src/state/state-machine.js';
 import { nameOf } from '../../src/state/system/groups.js';
@@ -322,4 +323,47 @@ test('a node keeps the group that it has recovered if its store fails while it t
   cluster.reconnect(id);
   await cluster.until('the group is back', () => cluster.node(other).group('orders')?.gid === 'second');
   assert.ok(cluster.group(other, 'orders').log.applied > instanceId);
+});
+
+/** Does what the preview of `paxmesh recover --from` does. Returns the gid of the copy of `main` that it picks. */
+async function gatheredGid(...stores: readonly LogStore[]): Promise<string | null> {
+  const sources = await Promise.all(stores.map(async (store) => ({ store, ...(await store.inspect()) })));
+  const options = { self: 'a', storeId: 'new', url: 'http://a', newGid: 'third', atMs: 0 };
+  const [main = assert.fail()] = await planGathering(sources, () => options, assert.fail);
+  return main.recovery.before.gid;
+}
+
+const OTHER_HISTORY = {
+  name: 'NotRecoverable',
+  message: /^group main: store \d of --from .* have different histories/,
+};
+
+test('a longer log from before an earlier recovery does not replace what was acknowledged since', async () => {
+  const cluster = await Cluster.start(OPTIONS);
+  cluster.kill('a');
+  await post(cluster, 20, 'b');
+  for (const id of ['b', 'c']) cluster.kill(id);
+  await recover(cluster, 'a', 'second');
+  await start(cluster, 'a');
+  await post(cluster, 1, 'a');
+  cluster.kill('a');
+  for (const ids of ['ab', 'ba'])
+    await assert.rejects(gatheredGid(...Array.from(ids, (id) => cluster.storeOf(id))), OTHER_HISTORY);
+});
+
+test('the stores of two clusters are not recovered together, even if one was restored from the other', async () => {
+  const cluster = await Cluster.start(OPTIONS);
+  const restored = await Cluster.start({ ...OPTIONS, backup: await backupOf(cluster), seed: 2 });
+  const other = await Cluster.start({ ...OPTIONS, seed: 3 });
+  await post(cluster, 1);
+  await post(other, 20);
+  for (const each of [cluster, restored, other]) each.kill('a');
+  for (const each of [restored, other])
+    await assert.rejects(gatheredGid(cluster.storeOf('a'), each.storeOf('a')), OTHER_HISTORY);
+});
+
+test('a store that only has the log up to an earlier recovery can be used in the next one', async () => {
+  const { cluster } = await regrown();
+  cluster.kill('d');
+  assert.equal(await gatheredGid(cluster.storeOf('b'), cluster.storeOf('d')), 'second');
 });

@@ -77,6 +77,8 @@ export interface GroupRecovery {
   readonly log: Pick<LogStore, 'read'>;
   /** Last instance that this node knew to be chosen. */
   readonly lastChosen: InstanceId;
+  /** The checksum of the log through that instance. */
+  readonly lastChecksum: number;
   /** Instance whose open vote becomes chosen, or null. */
   readonly closes: InstanceId | null;
   /** The ballot of that vote. */
@@ -167,6 +169,7 @@ export async function planRecovery(
     start: found.start,
     log: found.log,
     lastChosen,
+    lastChecksum: found.end.checksum,
     closes: vote === null ? null : vote.instance,
     closedBallot: vote?.ballot ?? NO_BALLOT,
     forgottenBefore: isTrimJustified ? forgotten.before : 0,

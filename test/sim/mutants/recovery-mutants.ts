@@ -92,4 +92,10 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     FILE,
     'a group that takes the name of a restored one has higher fences',
   ),
+  scripted(
+    'the longest log is recovered, whatever its gid',
+    { 'histories-are-compared': always },
+    FILE,
+    'a longer log from before an earlier recovery does not replace what was acknowledged since',
+  ),
 ];
