@@ -43,7 +43,7 @@ const RANK: Readonly<Record<TokenRole, number>> = { read: 1, write: 2, admin: 3 
 
 /** Has the tokens that were created later. */
 interface TokenSource {
-  readonly tokens: Pick<NodeApi['tokens'], 'find'>;
+  readonly tokens: Pick<NodeApi['tokens'], 'find' | 'mustBeCurrent'>;
 }
 
 /** The parts of a request that can have a token. */
@@ -76,8 +76,6 @@ export function tokenCheck(
     if (caller) return roleRefusal(caller.role, needed);
     try {
       const held = authorized(tokens, app.node, request, needed);
-      // Other nodes propose its commands without looking at the token.
-      if (!held.isConfigured && needed !== 'read') app.node.tokens.mustBeCurrent();
       const { group } = request.params as { readonly group?: string };
       const {
         showsOwnGroup = false,
@@ -100,7 +98,7 @@ export function tokenCheck(
   };
 }
 
-/** Returns the caller's token. Throws unauthenticated, forbidden. */
+/** Returns the caller's token. Throws unauthenticated, forbidden, and see Tokens.mustBeCurrent. */
 export function authorized(
   tokens: readonly Token[],
   node: TokenSource,
@@ -117,6 +115,8 @@ export function authorized(
   }
   const refusal = roleRefusal(held.role, needed);
   if (refusal !== null) throw refusal;
+  // No other node looks at the token of a write. Reads are still allowed, so that monitoring can show what's wrong with this node.
+  if (!held.isConfigured && needed !== 'read') node.tokens.mustBeCurrent();
   return held;
 }
 

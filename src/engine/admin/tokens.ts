@@ -2,10 +2,14 @@ import { TOKENS } from '../../state/format/batch.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { ON_ALL_SERVERS } from '../../state/system/groups.js';
 import type { StoredToken, TokensCommand } from '../../state/system/tokens.js';
+import { PaxmeshError } from '../errors.js';
 import type { Removals } from '../fleet/removals.js';
 import type { Group } from '../group/group.js';
 import type { RequestContext } from '../request-context.js';
 import type { Committed } from '../views.js';
+
+const OUTDATED =
+  'this node does not follow the group main, so it cannot check the token; use another node, or a token from PAXMESH_TOKENS';
 
 /** The API tokens that were created at runtime, as opposed to those in the settings. The state of `main` has their digests. */
 export class Tokens {
@@ -27,12 +31,12 @@ export class Tokens {
   }
 
   /**
-   * Throws store-unavailable while this node's store is down, because a token may then have been removed without this node
-   * knowing.
+   * Throws while this node doesn't apply the log of `main`, for example because that's halted here or the store is down. A token
+   * may then have been removed without this node knowing. The error leaves out the reason, because tenants can't read `main`.
    */
   mustBeCurrent(): void {
-    const { health } = this.#main;
-    if (health.isStoreAway) throw health.staleness();
+    const staleness = this.#main.health.staleness();
+    if (staleness !== null) throw new PaxmeshError(staleness.code, OUTDATED);
   }
 
   /**

@@ -99,4 +99,10 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
     { 'holders-follow-the-log': never },
     'a request to release the lease is carried out even if its node can no longer ask the master',
   ),
+  scripted(
+    'a node on which main is halted trusts its tokens',
+    { 'tokens-need-a-current-main': instead('if (this.#main.health.isStoreAway)') },
+    'test/embed/outdated-node.test.ts',
+    'a revoked token cannot write through a node on which main is halted',
+  ),
 ];
