@@ -78,3 +78,13 @@ test('a revoked token cannot write through a node on which main is halted', asyn
   }
   await eventually('a has caught up', async () => (await writeAs(token)) === '401,401');
 });
+
+test('a local read does not miss a value that was proposed just before the store failed', async () => {
+  const machine = a.paxmesh.machine('tally');
+  const proposed = a.paxmesh.propose(1, { machine: 'tally' });
+  disk.unusable = 'the store is down';
+  assert.equal((await proposed).result, 1);
+  await assert.rejects(machine.read(null, { read: 'local', timeoutMs: 200 }), { code: 'store-unavailable' });
+  disk.unusable = null;
+  assert.equal(await machine.read(null, { read: 'local' }), 1);
+});

@@ -202,10 +202,14 @@ export class Nodes {
 
   #answered(url: string, headers: Answer['headers']): void {
     this.#failedUrls.clear();
-    const gid = headers.get('paxmesh-gid');
-    this.#gid ??= gid;
+    this.reached(headers.get('paxmesh-gid'), Number(headers.get('paxmesh-instance') ?? -1));
     this.#members?.responded(url);
-    if (gid === this.#gid) this.#instance = Math.max(this.#instance, Number(headers.get('paxmesh-instance') ?? -1));
+  }
+
+  /** Records the instance that an answer has named, so that later local reads include it. */
+  reached(gid: string | null, instance: number): void {
+    this.#gid ??= gid;
+    if (gid === this.#gid) this.#instance = Math.max(this.#instance, instance);
   }
 
   /** Called when a request to `url` for the history `gid` has failed. */

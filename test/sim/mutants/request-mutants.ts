@@ -105,4 +105,10 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
     'test/embed/outdated-node.test.ts',
     'a revoked token cannot write through a node on which main is halted',
   ),
+  scripted(
+    'the client of an app does not hear of its plain proposals',
+    { 'plain-proposals-name-their-instance': skip },
+    'test/embed/outdated-node.test.ts',
+    'a local read does not miss a value that was proposed just before the store failed',
+  ),
 ];
