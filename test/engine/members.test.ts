@@ -240,3 +240,16 @@ test('a second replacement is refused like the first if the quorum needs the old
     code: 'would-lose-quorum',
   });
 });
+
+test('adding a standby as a voter does not change its address', async () => {
+  const cluster = await Cluster.start();
+  await cluster.join('d');
+  const { members } = cluster.group('a');
+  await cluster.result(members.add({ id: 'd', url: 'http://d', role: 'standby' }));
+  await assert.rejects(cluster.result(members.add({ id: 'd', url: 'http://mistyped' })), {
+    code: 'member-exists',
+    message: /^d is already a standby at http:\/\/d; /,
+  });
+  await cluster.result(members.add({ id: 'd', url: 'http://d' }));
+  await cluster.until('d votes', () => cluster.node('d').main.replica?.mayVote === true);
+});
