@@ -78,7 +78,7 @@ export type Input =
   /** Part of a checkpoint has arrived. */
   | { readonly type: 'receiving-checkpoint' }
   /** A peer has announced entries, which are still on their way. */
-  | { readonly type: 'receiving-page' }
+  | { readonly type: 'receiving-entries' }
   /** `wakeAt` has passed. */
   | { readonly type: 'tick' };
 
@@ -242,7 +242,7 @@ export class Replica implements ProposerContext {
       case 'receiving-checkpoint':
         this.#lag.receivingCheckpoint(now);
         break;
-      case 'receiving-page':
+      case 'receiving-entries':
         this.#lag.receivingPage(now);
         this.#idleAskAt = now + IDLE_ASK_MS;
         break;

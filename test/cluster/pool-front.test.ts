@@ -90,29 +90,29 @@ test('the answers of a pool only name a tenant to a token that can see it', asyn
   assert.ok((await send('', '{"name":"secretcorp"}', JSON_BODY)).ok);
   assert.ok((await send('/secretcorp/proposals', 'x', { 'paxmesh-machine': 'odd' })).ok);
   // This process lacks the machine, so it can't take over, and its check says which group needs it.
-  const misfit = await pool.launch({ ...tokens, PAXMESH_TIMEOUT_MS: '100' });
+  const misconfigured = await pool.launch({ ...tokens, PAXMESH_TIMEOUT_MS: '100' });
   const namesTenant = async (url: string, path: string, headers = {}) =>
     (await answerTo(url, path, headers))[1].includes('secretcorp');
-  await eventually('the check fails', () => namesTenant(misfit.url, '/readyz', ops).catch(() => false));
+  await eventually('the check fails', () => namesTenant(misconfigured.url, '/readyz', ops).catch(() => false));
   assert.deepEqual(
     [await namesTenant(holder.url, '/readyz', ops), await namesTenant(holder.url, '/readyz')],
     [true, false],
   );
-  assert.match((await answerTo(misfit.url, '/readyz'))[1], /^(?!.*secretcorp).*process\/settings/);
+  assert.match((await answerTo(misconfigured.url, '/readyz'))[1], /^(?!.*secretcorp).*process\/settings/);
   // Its refusals give that reason from when a request to a frozen process has failed until a probe has too, so this can take several tries.
   const read = '/v1/groups/main/kv?timeoutMs=100';
   await eventually('the process refuses a request with that reason', async () => {
     await holder.freeze();
     // The process would otherwise take the node when the claim expires.
     await pool.onClaim('a', 'PERSIST');
-    await answerTo(misfit.url, read);
+    await answerTo(misconfigured.url, read);
     const [toOperator, toAnybody] = await Promise.all([
-      namesTenant(misfit.url, read, ops),
-      namesTenant(misfit.url, read),
+      namesTenant(misconfigured.url, read, ops),
+      namesTenant(misconfigured.url, read),
     ]);
     assert.equal(toAnybody, false);
     holder.thaw();
-    await eventually('the check fails again', () => namesTenant(misfit.url, '/readyz', ops));
+    await eventually('the check fails again', () => namesTenant(misconfigured.url, '/readyz', ops));
     return toOperator;
   });
 });

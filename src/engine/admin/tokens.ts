@@ -35,8 +35,8 @@ export class Tokens {
    * may then have been removed without this node knowing. The error leaves out the reason, because tenants can't read `main`.
    */
   mustBeCurrent(): void {
-    const staleness = this.#main.health.staleness();
-    if (staleness !== null) throw new PaxmeshError(staleness.code, OUTDATED);
+    const refusal = this.#main.health.refusalIfOutdated();
+    if (refusal !== null) throw new PaxmeshError(refusal.code, OUTDATED);
   }
 
   /**

@@ -78,7 +78,7 @@ export class Master {
   async #handOver(successor: NodeId | null, context: RequestContext): Promise<MasterView> {
     // With a key, even a request that has nothing to do is recorded, or a late copy of it could move the lease of a later master.
     // A node that doesn't follow the log misses renewals and new masters, so it can't tell that there's nothing to do.
-    const isDoneAlready = this.#health.staleness() === null && this.#isHolder(successor);
+    const isDoneAlready = this.#health.refusalIfOutdated() === null && this.#isHolder(successor);
     if (context.idempotency === undefined && isDoneAlready) return this.view();
     const { result, replayed } = await this.#proposals.once(context, async () => {
       if (successor !== null && !this.#isHolder(successor)) this.#checkSuccessor(successor);

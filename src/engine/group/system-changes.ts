@@ -13,8 +13,21 @@ import type { DueWork } from './proposals/due-work.js';
 interface Uses
   extends Pick<
     GroupComponents,
-    | ('changes' | 'clock' | 'groupsChanged' | 'id' | 'lease' | 'loop' | 'masterCounts' | 'membersChanged')
-    | ('name' | 'replicated' | 'reports' | 'self' | 'time' | 'trace' | 'tracker')
+    | 'changes'
+    | 'clock'
+    | 'groupsChanged'
+    | 'id'
+    | 'lease'
+    | 'loop'
+    | 'masterCounts'
+    | 'membersChanged'
+    | 'name'
+    | 'replicated'
+    | 'reports'
+    | 'self'
+    | 'time'
+    | 'trace'
+    | 'tracker'
   > {
   readonly copyTracker: CopyTracker;
 }

@@ -39,7 +39,7 @@ export function reasonToStop({ record, size }: Pool, claimed: PoolNode, node: Pa
  */
 export async function checkOnlyVoter({ nodes }: Pool, claimed: PoolNode, { main }: PaxosNode): Promise<void> {
   // The members of a halted group may be older than its log.
-  if (votersOf(main.tracker.current).length !== 1 || main.health.staleness()?.code === 'halted') return;
+  if (votersOf(main.tracker.current).length !== 1 || main.health.refusalIfOutdated()?.code === 'halted') return;
   for (const { id, redis } of nodes.filter((node) => node !== claimed && node.failure === null)) {
     const { gid, version = -1 }: Partial<Membership> = JSON.parse((await redis.readMembership(id)) ?? '{}');
     // The only voter has voted on each change, but it may not have recorded that the last one was chosen.

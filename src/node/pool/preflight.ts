@@ -5,7 +5,7 @@ import type { NodeId } from '../../core/ids.js';
 import { type ErrorCode, StoreUnusable } from '../../engine/errors.js';
 import type { PaxosNode } from '../../engine/node/node.js';
 import type { ReadyCheck, StateSize } from '../../engine/views.js';
-import { type Build, misfitOf } from '../../net/handshake.js';
+import { type Build, incompatibilityOf } from '../../net/handshake.js';
 import { PROTOCOLS } from '../../state/format/protocol.js';
 import type { MachinesOf } from '../../state/state-machine.js';
 import { ProcessMemory } from '../process-memory.js';
@@ -55,7 +55,7 @@ type Problem = readonly [ErrorCode, string];
 
 export class Preflight {
   /** Why this process can't run any node, or null. */
-  misfit: Problem | null = null;
+  incompatibility: Problem | null = null;
   readonly #pool: Pool;
   readonly #abilities: Abilities;
   /** The answers of the nodes that were ready at the last check. */
@@ -77,7 +77,7 @@ export class Preflight {
   get failed(): ReadyCheck | null {
     const used = this.#requirements.flatMap(({ stores }) => stores.map(({ id }) => id));
     const [obstacle] = this.#pool.nodes.flatMap(({ id, obstacle }) => (used.includes(id) ? (obstacle ?? []) : []));
-    const [code, detail] = this.misfit ?? ['store-unavailable', obstacle];
+    const [code, detail] = this.incompatibility ?? ['store-unavailable', obstacle];
     return detail === undefined ? null : { name: 'process/settings', ok: false, code, detail };
   }
 
@@ -94,7 +94,7 @@ export class Preflight {
     for (await pause(REPEAT_MS); !this.#pool.isClosed; await pause(REPEAT_MS)) {
       // A Redis that was down at the start is checked when it's back.
       await Promise.all(this.#pool.nodes.map((node) => node.checkStore()));
-      if (hasServed()) this.misfit = null;
+      if (hasServed()) this.incompatibility = null;
       else await this.#compare();
     }
   }
@@ -113,7 +113,7 @@ export class Preflight {
       stores.map(({ id, generation, changes }) => nodes.find((node) => node.id === id)?.compare(generation, changes)),
     );
     this.#requirements = requirements;
-    this.misfit =
+    this.incompatibility =
       this.#requirements.map((each) => unmet(each, this.#abilities) ?? this.#storeMismatch(each)).find(Boolean) ?? null;
   }
 
@@ -164,8 +164,12 @@ async function connectionProblem(pool: Pool, { hasCertificate, ...address }: Ask
 /** Returns the first requirement that a process doesn't meet, or null. */
 export function unmet(required: Requirements, own: Abilities): Problem | null {
   const { node, build, protocol, groups, state, unreachable } = required;
-  const misfit = misfitOf({ id: 'this process', ...own.build }, { id: `node ${node}`, ...build }, protocol);
-  if (misfit !== null) return ['halted', misfit];
+  const incompatibility = incompatibilityOf(
+    { id: 'this process', ...own.build },
+    { id: `node ${node}`, ...build },
+    protocol,
+  );
+  if (incompatibility !== null) return ['halted', incompatibility];
   if (unreachable !== null) return ['no-quorum', `node ${node} reports that this process ${unreachable}`];
   for (const group of groups) {
     const lacking = missingMachineIn(group, own);

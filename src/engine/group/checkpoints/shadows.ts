@@ -71,7 +71,9 @@ export class Shadows {
     const { replicated } = group;
     this.#replay = replicated.replay;
     this.#realMachines =
-      replicated.replay === null ? [] : [...replicated.own.values()].filter(({ shadow }) => shadow !== undefined);
+      replicated.replay === null
+        ? []
+        : [...replicated.userMachines.values()].filter(({ shadow }) => shadow !== undefined);
   }
 
   get exist(): boolean {

@@ -175,7 +175,7 @@ export class CorruptionCheck {
   #compareVersions(peer: NodeId, mine: StateSum, theirs: StateSum): void {
     const { replicated, tracker, trace } = this.#group;
     const differing = pairsOf(mine, theirs).filter(
-      ([own, other]) => replicated.own.has(own.name) && own.digest !== other.digest,
+      ([own, other]) => replicated.userMachines.has(own.name) && own.digest !== other.digest,
     );
     const versions = differing
       .map(([own, other]) => `${own.name} has version ${own.version} here and version ${other.version} on ${peer}`)

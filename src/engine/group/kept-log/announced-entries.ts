@@ -34,7 +34,7 @@ export class AnnouncedEntries {
     const wait = (): void => {
       const timer = clock.after(ASK_MS / 3, () => {
         this.#awaited = null;
-        loop.input({ type: 'receiving-page' });
+        loop.input({ type: 'receiving-entries' });
         if (clock.now() < until) wait();
       });
       this.#awaited = { from, timer };

@@ -34,8 +34,17 @@ import type { StoredLog } from './stored-log.js';
 interface Uses
   extends Pick<
     GroupComponents,
-    | ('capacity' | 'clock' | 'firstNumber' | 'logCache' | 'loop' | 'name' | 'needsOfOthers' | 'placement')
-    | ('replicated' | 'self' | 'tracker')
+    | 'capacity'
+    | 'clock'
+    | 'firstNumber'
+    | 'logCache'
+    | 'loop'
+    | 'name'
+    | 'needsOfOthers'
+    | 'placement'
+    | 'replicated'
+    | 'self'
+    | 'tracker'
   > {
   readonly backfill: Backfill;
   readonly health: GroupHealth;

@@ -42,8 +42,18 @@ import type { Lane } from './value-packer.js';
 interface Uses
   extends Pick<
     GroupComponents,
-    | ('admission' | 'clock' | 'lease' | 'loop' | 'origin' | 'replicated')
-    | ('reports' | 'self' | 'settings' | 'time' | 'trace' | 'tracker')
+    | 'admission'
+    | 'clock'
+    | 'lease'
+    | 'loop'
+    | 'origin'
+    | 'replicated'
+    | 'reports'
+    | 'self'
+    | 'settings'
+    | 'time'
+    | 'trace'
+    | 'tracker'
   > {
   readonly ids: ProposalIds;
   readonly isMaster: () => boolean;
@@ -257,7 +267,7 @@ export class DueWork {
         ? this.#dueCommand(machine, moment, now)
         : this.#timers(machine, machine.definedTimers, moment, now);
     if (lane === null) return null;
-    if (!admission.admitsOwn(lane.commandAt(0))) return this.#postpone(machine, now);
+    if (!admission.admitsEngineCommand(lane.commandAt(0))) return this.#postpone(machine, now);
     // Timers continue on a full disk, but only one per value, because the disk's reserve is limited to small values.
     return admission.admitsGrowth(VALUE_BYTES_MAX) ? lane : { ...lane, length: 1 };
   }
