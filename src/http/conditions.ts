@@ -1,8 +1,8 @@
 // Refuses a write with a condition that its route doesn't check, because the caller would believe that the condition was met.
 // The same goes for metadata that the route wouldn't store.
 import type { FastifyRequest } from 'fastify';
-import { suggestion } from '../src/base/nearest-name.js';
-import { PaxmeshError } from '../src/engine/errors.js';
+import { suggestion } from '../base/nearest-name.js';
+import { PaxmeshError } from '../engine/errors.js';
 
 const CONDITIONS = ['If-Match', 'If-None-Match', 'If-Revision', 'If-Lock', 'If-Master'].map((name) => {
   return { name, key: name.toLowerCase() };
