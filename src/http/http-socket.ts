@@ -24,10 +24,10 @@ export function whenClosed(response: ServerResponse, listener: () => void): void
 
 /**
  * Closes the response when the client disconnects. node:http doesn't do that for a pipelined request that is still queued behind
- * earlier ones.
+ * earlier ones, nor for a response that gets its socket after that has closed.
  */
 export function watchClient({ socket }: IncomingMessage, response: ServerResponse): void {
-  if (response.socket !== null || response.destroyed) return;
+  if (response.destroyed || (response.socket !== null && !socket.destroyed)) return;
   const left = () => void response.destroy().emit('close');
   response.once('close', () => socket.off('close', left));
   if (socket.destroyed) left();
