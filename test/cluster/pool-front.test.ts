@@ -162,6 +162,20 @@ test('a process without a node drops the requests that arrived during a long pau
   await spare.untilReady();
 });
 
+test("a process that has dropped too many pipelined writes doesn't wait for them when it stops", async (t) => {
+  const pool = await poolOf(t, 1);
+  const timeoutMs = 60_000;
+  const settings = { PAXMESH_TIMEOUT_MS: String(timeoutMs) };
+  await pool.start(1, settings);
+  const [spare = assert.fail()] = await pool.start(1, settings);
+  const socket = connect(Number(new URL(spare.url).port), '127.0.0.1').on('error', () => undefined);
+  socket.resume().write('DELETE /v1/groups/main/kv/k HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n'.repeat(150));
+  await eventually('the connection is closed', () => socket.destroyed);
+  const stoppedAt = performance.now();
+  await spare.stop();
+  assert.ok(performance.now() - stoppedAt < timeoutMs);
+});
+
 test('a pool refuses other members', async (t) => {
   const pool = await poolOf(t, 1);
   const [holder = assert.fail()] = await pool.start(1);
