@@ -66,7 +66,7 @@ function withOutcomeFor(request: FastifyRequest, error: PaxmeshError): PaxmeshEr
   return isAboutKey?.(request) === true ? error.forKey() : error;
 }
 
-function hasBody({ headers }: IncomingMessage): boolean {
+export function hasBody({ headers }: IncomingMessage): boolean {
   return headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
 }
 

@@ -163,6 +163,22 @@ test('the body of a request cannot pass for another request', async () => {
   await ask(404, 'GET /groups/acme/kv/hidden');
 });
 
+test('a feed ends on its host when its client leaves, even if the request has a large body', async () => {
+  await add('unread', ['d']);
+  const hasFollowers = async (count: number) => {
+    const metrics = await (await fetch(`${cluster.node('d').url}/metrics`)).text();
+    return metrics.includes(`\npaxmesh_feed_followers ${count}\n`);
+  };
+  const body = 'x'.repeat(400_000);
+  const headers = { authorization: `Bearer ${OPS}`, 'content-length': body.length };
+  const feed = request(`${a.url}/v1/groups/unread/events`, { headers }).on('error', () => undefined);
+  await once(feed.end(body), 'response');
+  await eventually('the feed is open', () => hasFollowers(1));
+  feed.destroy();
+  await eventually('the feed has ended', () => hasFollowers(0));
+  await ask(200, 'DELETE /groups/unread?confirm=unread');
+});
+
 test('the host gets the route that was checked, however the address is written', async () => {
   const path = '/v1/%67roups/acme/kv/key#/v1/groups/some?confirm=some';
   for (const token of [APP, OPS]) {
