@@ -80,7 +80,9 @@ export class Connections {
   }
 
   endRequest(socket: Socket): void {
-    this.#requests.set(socket, Math.max(0, (this.#requests.get(socket) ?? 0) - 1));
+    const requests = this.#requests.get(socket);
+    // A request that was refused early has never started. It must add no entry, or `startRequest` wouldn't listen for `close`.
+    if (requests !== undefined) this.#requests.set(socket, Math.max(0, requests - 1));
     this.#free(socket);
     if (this.#clients.has(socket)) this.#idle.add(socket);
   }

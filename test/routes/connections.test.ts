@@ -100,6 +100,27 @@ describe('connections above the limit', () => {
     }
   });
 
+  it("a token gets its connection to an app's server back even if the first request on it was refused", async (t) => {
+    await served.app.close();
+    const digest = createHash('sha256').update('page-token').digest();
+    served = await serveNode({ connectionsMax: CONNECTIONS_MAX, tokens: [{ name: 'page', role: 'read', digest }] });
+    const server = createServer(served.app.routing).listen(0, '127.0.0.1');
+    t.after(() => server.close().closeAllConnections());
+    await once(server, 'listening');
+    for (let visit = 0; visit < CONNECTIONS_MAX; visit++) {
+      const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+      const statusWith = async (token: string) => {
+        socket.write(
+          `GET /v1/groups/main/events HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${token}\r\n\r\n`,
+        );
+        return String(await once(socket, 'data')).split(' ')[1];
+      };
+      assert.deepEqual([await statusWith('wrong'), await statusWith('page-token')], ['401', '200']);
+      socket.destroy();
+      await until(() => served.subscriptions === 0);
+    }
+  });
+
   it('a client that is refused while it sends gets its answer', async () => {
     const waiting = Array.from({ length: CONNECTIONS_MAX }, () =>
       fetch(`${url}/v1/groups/main/instances?from=${served.first}&waitMs=60000`),
