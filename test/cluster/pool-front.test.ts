@@ -173,6 +173,7 @@ test("a process that has dropped too many pipelined writes doesn't wait for them
   await eventually('the connection is closed', () => socket.destroyed);
   const stoppedAt = performance.now();
   await spare.stop();
+  // This isn't about speed: a process that still counted them would wait for its whole timeout.
   assert.ok(performance.now() - stoppedAt < timeoutMs);
 });
 
