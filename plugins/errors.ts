@@ -25,7 +25,8 @@ export default fp(
   async (app) => {
     app.setErrorHandler((error: FastifyError, request, reply) => {
       // If the client has closed a streaming response, there is no connection to send the error to.
-      if (error.name !== 'AbortError' || !reply.raw.destroyed) sendProblem(error, request, reply);
+      const isCutShort = error.name === 'AbortError' || error.code === 'ERR_STREAM_PREMATURE_CLOSE';
+      if (!isCutShort || !reply.raw.destroyed) sendProblem(error, request, reply);
     });
     app.setNotFoundHandler((request, reply) => sendProblem(notFound(request), request, reply));
   },

@@ -1,6 +1,6 @@
 // The request log says what was asked and what came of it, and none of what may be secret.
 import assert from 'node:assert/strict';
-import { Writable } from 'node:stream';
+import { type Readable, Writable } from 'node:stream';
 import { it } from 'node:test';
 import { serveNode } from './served-node.js';
 
@@ -49,4 +49,24 @@ it('a request is logged with method, path, status and trace id, but without quer
   }
   assert.ok(logged.includes('disk on fire'));
   assert.ok(!logged.includes('hunter2'));
+});
+
+it("a client that leaves before its long answer begins isn't logged as an error", async (t) => {
+  const errors: string[] = [];
+  const loggerOptions = { stream: { write: (line: string) => void errors.push(line) } };
+  const served = await serveNode({ logLevel: 'error', loggerOptions, valueBytesMax: 2_000_000 });
+  t.after(() => served.app.close());
+  await served.order('kv', { op: 'put', key: 'k', value: 'x'.repeat(1_500_000) });
+  // On a busy node, the answer waits for its turn. If the client leaves during that wait, Fastify destroys the answer's stream.
+  served.app.server.once('request', (_request, response) => {
+    response.once('pipe', (answer: Readable) => {
+      response.destroy();
+      answer.destroy();
+    });
+  });
+  const url = `http://127.0.0.1:${await served.listen()}/v1/groups/main/reads`;
+  const headers = { 'content-type': 'application/x-ndjson' };
+  await assert.rejects(fetch(url, { method: 'POST', headers, body: '{"key":"k"}' }), { message: 'fetch failed' });
+  await served.commit('1');
+  assert.deepEqual(errors, []);
 });
