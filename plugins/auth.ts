@@ -98,7 +98,10 @@ export function tokenCheck(
   };
 }
 
-/** Returns the caller's token. Throws unauthenticated, forbidden, and see Tokens.mustBeCurrent. */
+/**
+ * Returns the caller's token. Throws `unauthenticated` or `forbidden`. If the request needs more than the role `read`, it also
+ * throws while this node can't tell whether a token that was created later has been removed; see Tokens.mustBeCurrent.
+ */
 export function authorized(
   tokens: readonly Token[],
   node: TokenSource,

@@ -4,7 +4,8 @@
 // 1. It replaces servers that won't come back, starting with the groups that are about to lose their majority. A move copies a
 //    group, so only MOVES_MAX of them run at a time.
 // 2. After ten minutes in which no server has come or gone, it evens out the load, one move at a time.
-// 3. After an hour like that, and once the load is even, it drops the standby copies that new servers have made.
+// 3. After an hour in which no server has come or gone, and once the load is even, it drops the standby copies that new servers
+//    have made.
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { withoutLeaving } from '../../core/membership.js';
 import { GROUPS } from '../../state/format/batch.js';

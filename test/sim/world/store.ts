@@ -79,7 +79,7 @@ class ProcessDisk extends MemoryDisk {
   }
 
   override async open(path: string, mode: OpenMode): Promise<DiskFile> {
-    // Yields to the simulator, so that a process that has died never gets past this line.
+    // The timers of a dead process never fire, so this wait keeps it from opening or creating a file after its crash.
     await this.#wait(0);
     const opened = await super.open(path, mode);
     const file = this.files.get(path) as MemoryFile;
