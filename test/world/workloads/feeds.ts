@@ -11,9 +11,13 @@ const RULE = 'an open feed gets every commit';
 const LATE_MS_MAX = 22_000;
 /** A node has noticed by then that its links are silent. */
 const NOTICED_MS = 2000;
+const FAULTS_MAX = 2;
 const FAULT_MS_MAX = 45_000;
-/** A standby must not be removed during a fault, because all servers are expected to serve feeds again after it. */
-const GONE_MS = (FAULT_MS_MAX + 15_000) / FORGOTTEN_AFTER;
+/**
+ * A standby must not be removed during the faults, because all servers are expected to serve feeds again after them. A fault can
+ * begin before the links have recovered from the previous one, so the master might miss a server for all of them together.
+ */
+const GONE_MS = (FAULTS_MAX * FAULT_MS_MAX + 15_000) / FORGOTTEN_AFTER;
 const KEEP_BYTES = 1024 ** 3;
 const FEEDS = ['events?from=now', 'kv?prefix=k/&watch=true', 'streams/orders?from=now&watch=true'];
 
@@ -121,7 +125,7 @@ async function run(operator: Operator): Promise<void> {
   // The first values of the stream are moved while the feeds are open.
   const events = await trimLog(operator, group, (group !== 'main' && members) || operator.running.slice(0, 3));
   await operator.insist(`a PATCH ${events.path}/retention`, { keepBytes: KEEP_BYTES });
-  for (let left = 1 + scene.random.below(2); left > 0; left--) {
+  for (let left = 1 + scene.random.below(FAULTS_MAX); left > 0; left--) {
     await operator.wait(5000);
     await fault(operator, alone);
   }
