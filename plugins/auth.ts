@@ -41,7 +41,7 @@ const NO_TOKENS = 'this app has no tokens yet; set its option tokens, or insecur
 const KEY_IN_COOKIES = new RegExp(`(?:^|; )${KEY_COOKIE}=([\\w-]+)`);
 const RANK: Readonly<Record<TokenRole, number>> = { read: 1, write: 2, admin: 3 };
 
-/** Has the tokens that were created later. */
+/** Has the tokens that were created through the API, which are replicated. */
 interface TokenSource {
   readonly tokens: Pick<NodeApi['tokens'], 'find' | 'mustBeCurrent'>;
 }
@@ -49,7 +49,7 @@ interface TokenSource {
 /** The parts of a request that can have a token. */
 type Credentials = Pick<FastifyRequest, 'headers'> & { readonly ws?: boolean };
 
-/** A token from the settings, or one that was created later. */
+/** A token from the settings, or one that was created through the API. */
 interface Holder {
   readonly name: string;
   readonly role: TokenRole;
@@ -100,7 +100,7 @@ export function tokenCheck(
 
 /**
  * Returns the caller's token. Throws `unauthenticated` or `forbidden`. If the request needs more than the role `read`, it also
- * throws while this node can't tell whether a token that was created later has been removed; see Tokens.mustBeCurrent.
+ * throws while this node can't tell whether a token that was created through the API has been revoked; see Tokens.mustBeCurrent.
  */
 export function authorized(
   tokens: readonly Token[],
