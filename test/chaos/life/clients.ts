@@ -84,7 +84,7 @@ export class Clients {
   /** Runs the consumers and a follower of the machine. Only settles if one of them fails. */
   async read(): Promise<void> {
     await Promise.all([
-      runConsumers(this.#bank, this.#random, () => pause(100)),
+      runConsumers(this.#bank, this.#random, () => pause(100), { batchTimeoutMs: TIMEOUT_MS }),
       sumOrders(this.#bank),
       this.#follow(),
     ]);
