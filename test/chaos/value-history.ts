@@ -52,7 +52,8 @@ export class ValueHistory {
   readonly #random: Random;
   readonly #totals: ValueTotals;
   #acknowledged: Acknowledged[] = [];
-  readonly #refused = new Set<string>();
+  /** The digest of each value whose outcome was `none`, and the answer that said so. */
+  readonly #refused = new Map<string, string>();
   #count = 0;
 
   constructor(group: string, keepInstances: number, bytesMax: number, random: Random, totals: ValueTotals) {
@@ -76,7 +77,7 @@ export class ValueHistory {
   copy(): ValueHistory {
     const copy = new ValueHistory(this.group, this.keepInstances, this.#bytesMax, this.#random, { ...this.#totals });
     copy.#acknowledged = this.#acknowledged.map((value) => ({ ...value }));
-    for (const digest of this.#refused) copy.#refused.add(digest);
+    for (const [digest, answer] of this.#refused) copy.#refused.set(digest, answer);
     return copy;
   }
 
@@ -89,13 +90,17 @@ export class ValueHistory {
       url,
       `${path}?timeoutMs=${TIMEOUT_MS}`,
       request,
-    ).catch((error: Error) => ({ status: 0, body: { instanceId: -1, index: -1, outcome: lostAnswer(error).type } }));
+    ).catch((error: Error) => ({
+      status: 0,
+      body: { instanceId: -1, index: -1, outcome: lostAnswer(error).type, detail: String(error.cause ?? error) },
+    }));
     if (status === 201) {
       this.#acknowledged.push({ ...body, digest: digestOf(value), stream, isCompared: false });
       this.#totals.acknowledged++;
       if (stream !== undefined) this.#totals.ofStreams++;
     } else if (body.outcome === 'none') {
-      this.#refused.add(digestOf(value));
+      const answer = `${url} answered ${path} at ${new Date().toISOString()} with ${status} ${JSON.stringify(body)}`;
+      this.#refused.set(digestOf(value), answer);
       this.#totals.refused++;
     } else this.#totals.unknown++;
   }
@@ -153,10 +158,12 @@ export class ValueHistory {
     );
     const digests = applied.map(({ value }) => digestOf(value));
     assert.equal(new Set(digests).size, digests.length, `${url} has a value of ${this.group} twice`);
-    assert.ok(
-      !digests.some((digest) => this.#refused.has(digest)),
-      `${url} has a value that ${this.group} has refused`,
-    );
+    for (const { instanceId, values } of log) {
+      for (const { index, value, applied } of values) {
+        const answer = applied === false ? undefined : this.#refused.get(digestOf(value));
+        if (answer !== undefined) assert.fail(`${url} has ${this.group}/${instanceId}/${index}, although ${answer}`);
+      }
+    }
   }
 
   #mustHave(url: string, instance: Instance | undefined, { instanceId, index, revision, digest }: Acknowledged): void {
