@@ -5,7 +5,7 @@ import { clearTimeout, setTimeout } from 'node:timers';
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify';
 import fp from 'fastify-plugin';
 import { type ErrorCode, PaxmeshError } from '../src/engine/errors.js';
-import type { HttpSocket } from '../src/http/http-socket.js';
+import { dropInput, type HttpSocket } from '../src/http/http-socket.js';
 import { forKeyedWrite, forUnroutedRequest } from '../src/http/request-rules.js';
 import { BadCommand, faultOf, PROBLEM_TYPE, problemJson } from '../src/http/schemas/problem.js';
 import { traceOf } from './request-log.js';
@@ -20,6 +20,7 @@ declare module 'fastify' {
 /** How long, and how many bytes, a client can keep sending after its request was refused. */
 const READ_ON_MS = 10_000;
 const READ_ON_BYTES = 64 * 1024 * 1024;
+const TIMED_OUT = 408;
 
 export default fp(
   async (app) => {
@@ -130,9 +131,12 @@ function pathOf(request: FastifyRequest): string {
  * Answers connections without a valid request: too slow, too long, or not HTTP. While an earlier request is in
  * progress, it closes the connection without an answer, because the client would take `outcome: none` as the answer to
  * that request.
+ *
+ * The answer is final for the connection. A request that was only late can still arrive, and the client takes the answer to be
+ * about that one, so it must not run.
  */
 export function answerClientError(node: string, error: ClientError, socket: HttpSocket): void {
-  // The client already has its answer, so everything else it sends is dropped.
+  // The client already has its answer.
   if (socket.writableEnded && error.code !== 'ECONNRESET') return;
   const answering = socket._httpMessage;
   const working = answering?.req.complete === true || answering?.headersSent === true;
@@ -140,14 +144,21 @@ export function answerClientError(node: string, error: ClientError, socket: Http
     socket.destroy();
     return;
   }
+  dropInput(socket);
   const [status, words, detail, code] = refusalOf(error);
-  const problem = new PaxmeshError(code, detail, { status });
-  const body = problemJson(answering ? forUnroutedRequest(problem, answering.req) : problem);
+  const body = problemJson(forRequestOn(socket, new PaxmeshError(code, detail, { status })));
   socket.end(
     `HTTP/1.1 ${status} ${words}\r\nPaxmesh-Node: ${node}\r\nContent-Type: ${PROBLEM_TYPE}\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
   );
   const timer = setTimeout(() => socket.destroy(), READ_ON_MS).unref();
   socket.once('close', () => clearTimeout(timer));
+}
+
+/** Returns the problem with the outcome that is true of the request, as far as it has arrived. */
+function forRequestOn({ _httpMessage: answering }: HttpSocket, problem: PaxmeshError): PaxmeshError {
+  if (answering) return forUnroutedRequest(problem, answering.req);
+  // Late headers might have an idempotency key, with which an earlier attempt was applied. Invalid ones were invalid then, too.
+  return problem.status === TIMED_OUT ? problem.forKey() : problem;
 }
 
 interface ClientError extends NodeJS.ErrnoException {
@@ -159,7 +170,7 @@ type ClientRefusal = readonly [number, string, string, ErrorCode];
 
 const CLIENT_ERRORS: Readonly<Record<string, ClientRefusal>> = {
   HPE_HEADER_OVERFLOW: [431, 'Request Header Fields Too Large', 'URL and headers are too long', 'invalid-request'],
-  ERR_HTTP_REQUEST_TIMEOUT: [408, 'Request Timeout', 'the request did not arrive in time', 'invalid-request'],
+  ERR_HTTP_REQUEST_TIMEOUT: [TIMED_OUT, 'Request Timeout', 'the request did not arrive in time', 'invalid-request'],
   HPE_CHUNK_EXTENSIONS_OVERFLOW: [413, 'Payload Too Large', 'the chunk extensions are too long', 'invalid-request'],
 };
 

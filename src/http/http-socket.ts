@@ -12,6 +12,18 @@ export function isAnswering(socket: HttpSocket): boolean {
 }
 
 /**
+ * Takes the connection away from the HTTP parser, and drops everything that the client sends from now on.
+ *
+ * Ending a socket only ends the direction to the client, so node:http would go on to parse requests and run them. Its parser gets
+ * the bytes from a `data` listener, or directly from the socket's handle until another `data` listener is added. Replacing the
+ * listeners ends both. Destroying the socket would do so too, but a client that is still sending would lose the response.
+ */
+export function dropInput(socket: Socket): void {
+  socket.removeAllListeners('data');
+  socket.on('data', () => undefined).resume();
+}
+
+/**
  * Calls `listener` when the response has been sent or its client has disconnected, or immediately if that has already happened.
  *
  * Routes and hooks must use this instead of listening for `close`. The client can leave during any earlier wait, including one in

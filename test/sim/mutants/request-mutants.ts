@@ -63,6 +63,12 @@ export const REQUEST_MUTANTS: readonly Mutant[] = [
     OPENING,
   ),
   scripted(
+    'a request runs after it was refused as late',
+    { 'refused-connections-are-not-parsed': skip },
+    'test/routes/late-requests.test.ts',
+    'a request whose body arrives after it was refused as late has no effect',
+  ),
+  scripted(
     'a refusal has the headers of its group',
     {
       'refusals-hide-the-group': [
