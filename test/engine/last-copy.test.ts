@@ -48,9 +48,21 @@ async function install(cluster: Cluster, id: NodeId, from: NodeId): Promise<void
   await cluster.run(100);
 }
 
-async function mustKeepVote(later: number): Promise<void> {
+/** Offers b the checkpoint of c, and makes the flush fail that would have installed it. */
+async function failToInstall(cluster: Cluster): Promise<void> {
+  await cluster.run(100);
+  cluster.failNextCommit('b', 'before');
+  cluster.node('c').main.checkpoints.offer('b', 0);
+  await cluster.until('the installation has failed', () =>
+    cluster.events.some(({ name }) => name === 'install-failed'),
+  );
+  await cluster.run(1000);
+}
+
+async function mustKeepVote(later: number, beforeInstalling?: (cluster: Cluster) => Promise<void>): Promise<void> {
   const { cluster, value } = await withLastCopyInVote(later);
   await cluster.startNode('b');
+  await beforeInstalling?.(cluster);
   await install(cluster, 'b', 'c');
   cluster.kill('b');
   cluster.isLost = () => false;
@@ -66,6 +78,9 @@ test('a vote with the last copy of a value survives a checkpoint that ends with 
 
 test('a vote with the last copy of a value survives a checkpoint that has passed it, and a restart', () =>
   mustKeepVote(3));
+
+test('a vote with the last copy of a value survives the second attempt to install a checkpoint', () =>
+  mustKeepVote(3, failToInstall));
 
 test('a node that lags offers its vote to a member that has passed that instance', async () => {
   const { cluster, value } = await withLastCopyInVote(3);

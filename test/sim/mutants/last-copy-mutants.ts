@@ -27,6 +27,12 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a vote with the last copy of a value survives a checkpoint that has passed it, and a restart',
   ),
   scripted(
+    'an installation assumes that the previous one reached the store',
+    { 'install-detaches-the-stored-log': instead('const first = this.#group.logCache.storeStart;') },
+    'test/engine/last-copy.test.ts',
+    'a vote with the last copy of a value survives the second attempt to install a checkpoint',
+  ),
+  scripted(
     'a reader ignores the votes of other members',
     { 'votes-of-members-count': skip },
     'test/engine/last-copy.test.ts',

@@ -69,6 +69,12 @@ export class StoredLog {
    * ranges.
    */
   #chosen: Ranges = [];
+  /**
+   * Where the store's log began at the last load, advanced by each trim and installation since. If the store fails during an
+   * installation, the log in memory begins after the checkpoint, but the store still has the former log with its open vote. The
+   * next installation must detach all of that.
+   */
+  #loadedStart: InstanceId = 0;
   /** The instance of the newest record at the last load, if that was a vote. */
   #loadedVote: InstanceId | null = null;
   /** A vote that turned out to be chosen, although the replica hasn't learned that. */
@@ -112,6 +118,7 @@ export class StoredLog {
     }
     const end = last === null ? firstKept : last.instance + Number(last.chosen);
     this.#chosen = [...without(detached, this.#undecided), { first: firstKept, end }];
+    this.#loadedStart = firstKept;
     this.#loadedVote = last?.chosen === false ? last.instance : null;
     this.#provenVote = null;
     this.#detaching = Promise.resolve();
@@ -294,11 +301,12 @@ export class StoredLog {
    * undecided vote. Must be called before the log cache and the replica move to `instance`. Resolves when the change is on disk.
    */
   detach(instance: InstanceId): Promise<unknown> {
-    const first = this.#group.logCache.storeStart;
+    const first = Math.min(this.#group.logCache.storeStart, this.#loadedStart);
     const open = clipRanges(this.#openVote, { first, end: instance });
     const vote = this.#isVoteProven ? [] : open;
     const log = { first, end: this.#chosenEnd + open.length - vote.length };
     this.#chosen = [...clipRanges(this.#chosen, { first: 0, end: log.first }), log];
+    this.#loadedStart = Math.max(this.#loadedStart, instance);
     this.#generation++;
     const marks = this.#mark(this.#holes, unionOf(this.#undecided, vote));
     this.#detaching = this.#flush([{ type: 'begin', instance, detachesBefore: log.end + vote.length }, ...marks]);
@@ -313,6 +321,7 @@ export class StoredLog {
   async trim(before: InstanceId, variable?: () => VariableWrite): Promise<void> {
     const { id, logCache, store } = this.#group;
     logCache.beginsAt(before);
+    this.#loadedStart = Math.max(this.#loadedStart, before);
     this.#chosen = clipRanges(this.#chosen, { first: before, end: END_OF_LOG });
     this.#arriving = clipRanges(this.#arriving, { first: before, end: END_OF_LOG });
     this.#generation++;
