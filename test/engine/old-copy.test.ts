@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxmeshError } from '../../src/engine/errors.js';
+import type { Group } from '../../src/engine/group/group.js';
+import { OPENINGS_KEPT, PEERS_VARIABLE } from '../../src/engine/group/guards/peer-positions.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { Cluster } from '../sim/cluster.js';
 
 async function write(cluster: Cluster, node: string, count: number): Promise<void> {
@@ -131,6 +134,100 @@ test('a node with an old copy takes no part in a read while the report of its pe
   await cluster.run(100);
   for (const id of [away, node])
     await assert.rejects(cluster.result(cluster.group(id).machines.barrier({})), PaxmeshError);
+});
+
+test('an old copy is recognized although it crashed during the start that a peer remembers', async () => {
+  const { cluster, master, node, away, putBack } = await withCopiedDisk();
+  cluster.kill(away);
+  await write(cluster, master, 1);
+  cluster.kill(master);
+  cluster.kill(node);
+  putBack();
+
+  // This start takes the epoch that the peer remembers, but doesn't store its origin.
+  const release = cluster.hangDisk(node);
+  await cluster.startNode(node);
+  cluster.kill(node);
+  release();
+
+  await cluster.startNode(away);
+  await cluster.startNode(node);
+  await cluster.until('the peer has told it', () => oldCopy.test(problems(cluster, node)));
+});
+
+test('a node that crashes before it has stored its origin keeps its vote', async () => {
+  const cluster = await Cluster.start();
+  const [node = ''] = cluster.others;
+  cluster.kill(node);
+  const release = cluster.hangDisk(node);
+  await cluster.startNode(node);
+  await cluster.run(500);
+  cluster.kill(node);
+  release();
+  await cluster.startNode(node);
+  await cluster.run(1000);
+  assert.equal(problems(cluster, node), '');
+});
+
+test('a node keeps its vote if a peer only remembers an opening that is too old to be checked', async () => {
+  const { cluster, node, away } = await withCopiedDisk();
+  cluster.kill(away);
+  for (let start = 0; start < OPENINGS_KEPT; start++) {
+    cluster.kill(node);
+    await cluster.startNode(node);
+    await cluster.run(20);
+  }
+  await cluster.startNode(away);
+  await cluster.run(1000);
+  assert.equal(problems(cluster, node), '');
+});
+
+test('a peer does not forget the opening that reveals an old copy while its report is lost', async () => {
+  const { cluster, master, node, away, putBack } = await withCopiedDisk();
+  cluster.kill(away);
+  await write(cluster, master, 1);
+  cluster.kill(master);
+  cluster.kill(node);
+  putBack();
+
+  // After one start on its own, the copy has a higher epoch than the one that the peer remembers.
+  await cluster.startNode(node);
+  await cluster.run(100);
+  cluster.kill(node);
+
+  cluster.isLost = ({ to, message }) => to === node && message.type === 'position';
+  await cluster.startNode(away);
+  await cluster.startNode(node);
+  await cluster.run(100);
+  cluster.isLost = () => false;
+  cluster.reconnect(node);
+  await cluster.until('the peer has told it', () => oldCopy.test(problems(cluster, node)));
+});
+
+test('a report that arrives while a group loads does not replace what the node remembers', async (context) => {
+  const cluster = await Cluster.start({ groups: ['main', 'one'] });
+  await cluster.run(3000);
+  const { id } = cluster.group('a', 'one') as Group;
+  const remembered = () => JSON.parse(cluster.disk('b', id).variables.get(PEERS_VARIABLE) ?? '').peers.c;
+  const before = remembered();
+  assert.notEqual(before.opening, null);
+
+  // `b` opens the group once `main` has caught up, and is still reading it when `c` reconnects and then dies.
+  cluster.kill('b');
+  const { load } = SegmentStore.prototype;
+  let finishLoading: (() => void) | undefined;
+  context.mock.method(SegmentStore.prototype, 'load', async function (this: SegmentStore, group: string, from: number) {
+    if (group === id) await new Promise<void>((resolve) => (finishLoading = resolve));
+    return load.call(this, group, from);
+  });
+  await cluster.startNode('b');
+  await cluster.until('b is reading the group', () => finishLoading !== undefined);
+  cluster.reconnect('c');
+  await cluster.run(100);
+  cluster.kill('c');
+  finishLoading?.();
+  await cluster.run(2000);
+  assert.deepEqual(remembered(), before);
 });
 
 test('nodes that are killed and started again keep their votes', async () => {

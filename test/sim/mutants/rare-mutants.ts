@@ -364,6 +364,36 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node with an old copy does not vote while the report of its peer is lost',
   ),
   scripted(
+    'an opening that is missing from the store is ignored',
+    { 'missing-openings-reveal-copies': instead('(this.#origins[epoch] ?? origin) !== origin') },
+    'test/engine/old-copy.test.ts',
+    'an old copy is recognized although it crashed during the start that a peer remembers',
+  ),
+  scripted(
+    'an opening that is no longer kept counts as missing',
+    { 'old-openings-are-forgotten': instead('false') },
+    'test/engine/old-copy.test.ts',
+    'a node keeps its vote if a peer only remembers an opening that is too old to be checked',
+  ),
+  scripted(
+    'a node reports its origin before it has stored it',
+    { 'origins-are-stored-first': instead('true') },
+    'test/engine/old-copy.test.ts',
+    'a node that crashes before it has stored its origin keeps its vote',
+  ),
+  scripted(
+    'a node reports its origin before it has checked its store',
+    { 'origins-follow-the-check': instead('true') },
+    'test/engine/old-copy.test.ts',
+    'a peer does not forget the opening that reveals an old copy while its report is lost',
+  ),
+  scripted(
+    'a report is recorded while the group loads',
+    { 'reports-wait-for-the-load': ['unknown', 'unwritten'] },
+    'test/engine/old-copy.test.ts',
+    'a report that arrives while a group loads does not replace what the node remembers',
+  ),
+  scripted(
     'an old copy confirms a read before its peer has reported',
     { 'read-requests-wait-for-reports': always },
     'test/engine/old-copy.test.ts',

@@ -12,13 +12,22 @@
 //                                      |
 //     a copy:                          +--> epoch 4, origin r      its own epoch 4 has another origin, so it's a copy
 //
-// Until a peer's report has arrived, this node ignores that peer's messages about votes and reads (`mayUse`). Otherwise it could
-// cast a contradicting vote before it finds out. The check is best effort, because it needs a peer that has seen what was lost.
+// The check is best effort, because it needs a peer that has seen what was lost. These invariants ensure that one such peer is
+// enough:
+//
+// 1. Until a peer's report has arrived, this node ignores that peer's messages about votes and reads (`mayUse`). Otherwise it
+//    could cast a contradicting vote before it finds out.
+// 2. A node only reports its origin once that's on its disk. So a store that lacks an opening which a peer remembers must be a
+//    copy. Otherwise it could also be the real store after a crash, and a copy that crashed while it started would go unnoticed.
+// 3. A node only reports its origin to a peer after it has checked that peer's report. The peer replaces the opening that it
+//    remembers with the new one, so otherwise a copy could erase the evidence, and then lose the link before it's told.
+// 4. Nothing is reported or recorded until the stored positions are loaded. Otherwise this node would tell a copy that it
+//    remembers nothing, and overwrite what it did remember.
 import { type Ballot, compareBallots, maxBallot, NO_BALLOT } from '../../../core/ballot.js';
 import type { InstanceId, NodeId, StoreId } from '../../../core/ids.js';
 import type { Message } from '../../../core/message.js';
 import { sharedMoment } from '../../loop/deadlines.js';
-import type { MachineReport, PeerMessage, Position, PositionReport } from '../../messages.js';
+import type { MachineReport, Opening, PeerMessage, Position, PositionReport } from '../../messages.js';
 import type { PeerHello } from '../../ports.js';
 import type { GroupComponents } from '../group-components.js';
 
@@ -31,7 +40,7 @@ export const PEERS_VARIABLE = 'peers';
 /** Positions change with each vote, and are saved this often. */
 const SAVE_MS = 1000;
 /** Number of openings of its own store that a node remembers. */
-const OPENINGS_KEPT = 50;
+export const OPENINGS_KEPT = 50;
 
 interface KnownPeer extends Position {
   readonly store: StoreId;
@@ -56,8 +65,8 @@ export class PeerPositions {
   #loadedThrough: InstanceId = -1;
   /** The origins of the processes that have opened this store, by epoch. */
   #origins: Readonly<Record<number, string>> = {};
-  /** Whether this process's origin still has to be written to the store. */
-  #isNewOpening = false;
+  /** Whether this process's origin is in the store. It's `unknown` until the store was read. */
+  #ownOrigin: 'unknown' | 'unwritten' | 'writing' | 'stored' = 'unknown';
 
   constructor(group: Uses, events: Events) {
     this.#group = group;
@@ -72,7 +81,7 @@ export class PeerPositions {
     this.#loadedThrough = through;
     const { peers = {}, origins = {}, reports = [] } = json === undefined ? {} : (JSON.parse(json) as Partial<Saved>);
     const { epoch, origin } = this.#group;
-    if (origins[epoch] === undefined) this.#isNewOpening = true;
+    this.#ownOrigin = origins[epoch] === origin ? 'stored' : 'unwritten';
     this.#origins = Object.fromEntries(Object.entries({ ...origins, [epoch]: origin }).slice(-OPENINGS_KEPT));
     for (const [id, peer] of Object.entries(peers)) {
       if (this.#peers.has(id)) continue;
@@ -101,9 +110,12 @@ export class PeerPositions {
     return false;
   }
 
-  /** Handles a `position` message: checks this node's store against what the peer remembers, and records the peer's epoch. */
+  /** Handles a `position` message: checks this node's store against what the peer remembers, and records the peer's opening. */
   received(from: PeerHello, report: PositionReport): void {
     const { epoch, origin, known, hasLostVotes, ask, stateBytesMax, machines, reports } = report;
+    // The peer is asked again when the group is loaded.
+    if (this.#ownOrigin === 'unknown') return;
+    const isFirst = !this.#reported.has(from.id);
     this.#reported.add(from.id);
     this.#group.tracker.reportedLostVotes(from.id, hasLostVotes);
     this.#group.reports.heard(from, epoch, machines);
@@ -114,16 +126,15 @@ export class PeerPositions {
       );
       return;
     }
-    if (ask) this.#report(from.id, false);
+    // Answer the first report even if it doesn't ask for that, because the peer doesn't have this node's origin yet.
+    if (ask || isFirst) this.#report(from.id, false);
     this.#group.memory.heard(from.id, stateBytesMax);
     const before = this.#positionOf(from.id, from.store);
-    if (before !== null && before.epoch >= epoch) {
-      if (hasNews) this.save(true);
-      return;
-    }
+    const former = before?.opening ?? null;
+    const opening = origin !== null && epoch > (former?.epoch ?? 0) ? { epoch, origin } : former;
     const { store } = from;
-    this.#peers.set(from.id, { promised: NO_BALLOT, through: -1, ...before, store, epoch, origin, stateBytesMax });
-    this.save(true);
+    this.#peers.set(from.id, { promised: NO_BALLOT, through: -1, ...before, store, opening, stateBytesMax });
+    if (hasNews || opening !== former || stateBytesMax !== before?.stateBytesMax) this.save(true);
   }
 
   /** Advances the sender's position. A node only sends these messages when what they say is on its disk. */
@@ -143,7 +154,11 @@ export class PeerPositions {
   }
 
   #report(to: NodeId, ask: boolean): void {
-    const { epoch, origin, loop, tracker, memory } = this.#group;
+    if (this.#ownOrigin === 'unknown') return;
+    const { epoch, loop, tracker, memory } = this.#group;
+    // A group has no replica from the moment that it finds out that its store is a copy, until it has stored that.
+    const hasChecked = this.#reported.has(to) && loop.replica !== null;
+    const origin = this.#ownOrigin === 'stored' && hasChecked ? this.#group.origin : null;
     const known = this.#positionOf(to, tracker.storeOf(to));
     const hasLostVotes = tracker.lostVote !== null;
     const { reportedMax: stateBytesMax } = memory;
@@ -162,18 +177,24 @@ export class PeerPositions {
   /** Returns whether a peer remembers an opening, a promise or a vote of this node that its store doesn't have. */
   #isStoreOlderThan(known: Position): boolean {
     const { replica } = this.#group.loop;
-    const { epoch, tracker } = this.#group;
-    if (replica === null || tracker.lostVote !== null) return false;
+    if (replica === null || this.#group.tracker.lostVote !== null) return false;
     const through = Math.max(this.#loadedThrough, replica.acceptor.vote === null ? replica.open - 1 : replica.open);
-    const isOtherOpening = known.epoch > epoch || (this.#origins[known.epoch] ?? known.origin) !== known.origin;
+    const isOtherOpening = known.opening !== null && this.#lacks(known.opening);
     return isOtherOpening || known.through > through || compareBallots(known.promised, replica.promised) > 0;
+  }
+
+  /** Returns whether this store has never had that opening. If it's older than all that are kept, there's no way to tell. */
+  #lacks({ epoch, origin }: Opening): boolean {
+    const epochs = Object.keys(this.#origins).map(Number);
+    const isTooOld = epochs.length === OPENINGS_KEPT && epoch < Math.min(...epochs);
+    return !isTooOld && this.#origins[epoch] !== origin;
   }
 
   /**
    * Writes PEERS_VARIABLE. Promises and votes can wait for a later flush, because an outdated position only detects less. A new
-   * epoch and origin need their own flush, because they're all that reveals an old copy to a peer that missed its last votes.
+   * opening needs its own flush, because it's all that reveals an old copy to a peer that missed its last votes.
    */
-  save(needsFlush = this.#isNewOpening): void {
+  save(needsFlush = false): void {
     const { loop, tracker, reports } = this.#group;
     loop.deadlines.clear('positions');
     for (const id of this.#peers.keys()) if (!tracker.isPresent(id)) this.#peers.delete(id);
@@ -183,7 +204,20 @@ export class PeerPositions {
       origins: this.#origins,
       reports: reports.others,
     };
-    this.#group.loop.writeVariable(PEERS_VARIABLE, saved, needsFlush);
-    if (needsFlush) this.#isNewOpening = false;
+    if (this.#ownOrigin === 'unwritten' && loop.replica !== null) this.#storeOrigin(saved);
+    else loop.writeVariable(PEERS_VARIABLE, saved, needsFlush);
+  }
+
+  /** Writes the variable, and then reports this process's origin to the peers that are waiting for it. */
+  #storeOrigin(saved: Saved): void {
+    this.#ownOrigin = 'writing';
+    this.#group.loop.writeDurably({ type: 'variable', name: PEERS_VARIABLE, json: JSON.stringify(saved) }).then(
+      () => {
+        this.#ownOrigin = 'stored';
+        for (const peer of this.#reported) this.#report(peer, false);
+      },
+      // If the flush fails, the store is opened and loaded again, and `loaded` finds out whether it has the origin.
+      () => undefined,
+    );
   }
 }
