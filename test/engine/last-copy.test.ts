@@ -9,9 +9,11 @@ import { jsonDraft } from '../../src/state/state-machine.js';
 import { MemoryDisk } from '../../src/store/segments/memory-disk.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { Cluster, type SentMessage } from '../sim/cluster.js';
-import { damage, hasEntries, isReady, post, renew, trimmed, valuesAt } from './kept-log.js';
+import { componentsOf } from '../sim/components.js';
+import { damage, hasEntries, isReady, NEARLY_FULL, post, renew, trimmed, valuesAt } from './kept-log.js';
 
 const hasLoss = (cluster: Cluster) => cluster.events.some(({ name }) => name === 'values-lost');
+const hasFailedToInstall = (cluster: Cluster) => cluster.events.some(({ name }) => name === 'install-failed');
 const isFromLog = ({ message }: SentMessage) => message.type === 'teach' || message.type === 'log-reply';
 
 // -------------------------------------------------------------------------------------- open votes
@@ -53,9 +55,7 @@ async function failToInstall(cluster: Cluster): Promise<void> {
   await cluster.run(100);
   cluster.failNextCommit('b', 'before');
   cluster.node('c').main.checkpoints.offer('b', 0);
-  await cluster.until('the installation has failed', () =>
-    cluster.events.some(({ name }) => name === 'install-failed'),
-  );
+  await cluster.until('the installation has failed', () => hasFailedToInstall(cluster));
   await cluster.run(1000);
 }
 
@@ -81,6 +81,23 @@ test('a vote with the last copy of a value survives a checkpoint that has passed
 
 test('a vote with the last copy of a value survives the second attempt to install a checkpoint', () =>
   mustKeepVote(3, failToInstall));
+
+test('the last copy of a value survives a failed installation after which the node learns the log instead', async () => {
+  const { cluster, value } = await withLastCopyInVote(3);
+  await cluster.startNode('b');
+  cluster.isLost = (sent) =>
+    isFromLog(sent) || (hasFailedToInstall(cluster) && sent.message.type === 'checkpoint-offer');
+  await failToInstall(cluster);
+  // c proves the vote of b and teaches it, but has no space to copy it.
+  cluster.setSpace('c', NEARLY_FULL);
+  cluster.isLost = ({ message }) => message.type === 'checkpoint-offer';
+  await cluster.until('b has learned the value', () => cluster.disk('b').record(value)?.chosen === true);
+  cluster.isLost = () => false;
+  await cluster.startNode('a');
+  await cluster.run(20_000);
+  for (const id of cluster.ids) assert.deepEqual(await valuesAt(cluster, id, value), ['log'], id);
+  assert.deepEqual([holesIn(cluster.disk('b').variables), hasLoss(cluster)], [[], false]);
+});
 
 test('a node that lags offers its vote to a member that has passed that instance', async () => {
   const { cluster, value } = await withLastCopyInVote(3);
@@ -176,6 +193,55 @@ test('a value is not lost while its only holder stores it as chosen', async () =
   assert.equal(answer?.status === 'rejected' && answer.reason.code, 'catching-up');
   release();
   await cluster.until('c has it', () => cluster.disk('c').record(value) !== undefined);
+});
+
+// -------------------------------------------------------------------------------------- detached ranges
+
+/** Returns the instances that a node says it has on disk, but that aren't there. */
+function falselyReported(cluster: Cluster, id: NodeId, kind: 'durable' | 'detached' = 'durable'): InstanceId[] {
+  const ranges = componentsOf(cluster.node(id).main).storedLog[kind];
+  const instances = ranges.flatMap(({ first, end }) => Array.from({ length: end - first }, (_, at) => first + at));
+  return instances.filter((instance) => cluster.disk(id).record(instance) === undefined);
+}
+
+/** Commits values that c doesn't hear of, and takes a checkpoint on a. From then on, c gets no entries. */
+async function leaveBehind(cluster: Cluster): Promise<void> {
+  cluster.isLost = ({ to }) => to === 'c';
+  await post(cluster, 3);
+  await cluster.result(cluster.group('a').checkpoints.take());
+  cluster.isLost = (sent) => sent.to === 'c' && (isFromLog(sent) || sent.message.type === 'accept');
+}
+
+test('a second installation does not count the gap before the first checkpoint as stored', async () => {
+  const cluster = await Cluster.start();
+  for (let round = 0; round < 2; round++) {
+    await leaveBehind(cluster);
+    await install(cluster, 'c', 'a');
+  }
+  assert.deepEqual(falselyReported(cluster, 'c'), []);
+});
+
+test('an installation does not count trimmed instances as stored', async () => {
+  const { cluster } = await trimmed();
+  await leaveBehind(cluster);
+  // The next trim would correct the ranges, so look before the installation has ended.
+  cluster.hangDisk('c');
+  cluster.node('a').main.checkpoints.offer('c', 0);
+  await cluster.until('c has the state', () => cluster.group('c').log.applied === cluster.disk('a').checkpoint);
+  assert.deepEqual(falselyReported(cluster, 'c', 'detached'), []);
+});
+
+test('an installation does not count entries as stored that still wait for their flush', async () => {
+  const cluster = await Cluster.start();
+  await cluster.result(cluster.group('a').master.transfer('a'));
+  await cluster.run(100);
+  cluster.hangDisk('c');
+  await post(cluster, 3);
+  await cluster.run(100);
+  await leaveBehind(cluster);
+  cluster.node('a').main.checkpoints.offer('c', 0);
+  await cluster.until('c has the state', () => cluster.group('c').log.applied === cluster.disk('a').checkpoint);
+  assert.deepEqual(falselyReported(cluster, 'c'), []);
 });
 
 // -------------------------------------------------------------------------------------- holes

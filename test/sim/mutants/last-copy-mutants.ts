@@ -33,6 +33,30 @@ export const LAST_COPY_MUTANTS: readonly Mutant[] = [
     'a vote with the last copy of a value survives the second attempt to install a checkpoint',
   ),
   scripted(
+    'an installation detaches the gap before the previous checkpoint',
+    { 'install-moves-the-stored-log': instead('this.#loadedStart') },
+    'test/engine/last-copy.test.ts',
+    'a second installation does not count the gap before the first checkpoint as stored',
+  ),
+  scripted(
+    'an installation detaches trimmed instances',
+    { 'trim-moves-the-stored-log': instead('this.#loadedStart') },
+    'test/engine/last-copy.test.ts',
+    'an installation does not count trimmed instances as stored',
+  ),
+  scripted(
+    'entries that are learned after a failed installation count as lacking',
+    { 'learned-entries-are-detached': never },
+    'test/engine/last-copy.test.ts',
+    'the last copy of a value survives a failed installation after which the node learns the log instead',
+  ),
+  scripted(
+    'detached entries count as stored before their flush',
+    { 'detached-entries-need-their-flush': instead('this.detached') },
+    'test/engine/last-copy.test.ts',
+    'an installation does not count entries as stored that still wait for their flush',
+  ),
+  scripted(
     'a reader ignores the votes of other members',
     { 'votes-of-members-count': skip },
     'test/engine/last-copy.test.ts',

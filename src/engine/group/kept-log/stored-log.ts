@@ -65,14 +65,14 @@ const PROBES_MAX = 1000;
 export class StoredLog {
   readonly #group: Uses;
   /**
-   * The ranges of chosen entries as of the last load or installation, oldest first. The parts before `logStart` are the detached
-   * ranges.
+   * The ranges of chosen entries as of the last load or installation, and those that were learned below `logStart` since, oldest
+   * first. The parts before `logStart` are the detached ranges.
    */
   #chosen: Ranges = [];
   /**
    * Where the store's log began at the last load, advanced by each trim and installation since. If the store fails during an
    * installation, the log in memory begins after the checkpoint, but the store still has the former log with its open vote. The
-   * next installation must detach all of that.
+   * next installation must detach all of that, and entries that are learned before then belong to it.
    */
   #loadedStart: InstanceId = 0;
   /** The instance of the newest record at the last load, if that was a vote. */
@@ -88,10 +88,12 @@ export class StoredLog {
   /** Records whose last read failed. */
   #damaged: Ranges = [];
   /**
-   * Resolves when the last `detach` is on disk. Until then, the store can still have a vote where the detached range has a chosen
+   * Resolves when all detached ranges are on disk. Until then, the store can still have a vote where a detached range has a chosen
    * entry that is waiting for its flush.
    */
   #detaching: Promise<unknown> = Promise.resolve();
+  /** The parts of the detached ranges that might still be waiting for their flush. */
+  #unflushed: Ranges = [];
   /** Resolves when the last extension is on disk. */
   #extending: Promise<unknown> = Promise.resolve();
   /** Number of trims in progress. */
@@ -122,6 +124,7 @@ export class StoredLog {
     this.#loadedVote = last?.chosen === false ? last.instance : null;
     this.#provenVote = null;
     this.#detaching = Promise.resolve();
+    this.#unflushed = [];
     this.#extending = Promise.resolve();
   }
 
@@ -143,7 +146,8 @@ export class StoredLog {
     const { logCache, loop } = this.#group;
     const open = loop.replica?.open ?? 0;
     const end = loop.isWriting ? Math.min(open, logCache.durableThrough + 1) : open;
-    return clipRanges([...this.detached, { first: logCache.storeStart, end }], { first: 0, end: END_OF_LOG });
+    const detached = without(this.detached, this.#unflushed);
+    return clipRanges([...detached, { first: logCache.storeStart, end }], { first: 0, end: END_OF_LOG });
   }
 
   /** The parts of `ranges` that this node knows it can't read. */
@@ -305,12 +309,26 @@ export class StoredLog {
     const open = clipRanges(this.#openVote, { first, end: instance });
     const vote = this.#isVoteProven ? [] : open;
     const log = { first, end: this.#chosenEnd + open.length - vote.length };
+    const unflushed = without([log], this.durable);
     this.#chosen = [...clipRanges(this.#chosen, { first: 0, end: log.first }), log];
     this.#loadedStart = Math.max(this.#loadedStart, instance);
     this.#generation++;
     const marks = this.#mark(this.#holes, unionOf(this.#undecided, vote));
-    this.#detaching = this.#flush([{ type: 'begin', instance, detachesBefore: log.end + vote.length }, ...marks]);
+    this.#flushDetached(unflushed, [{ type: 'begin', instance, detachesBefore: log.end + vote.length }, ...marks]);
     return this.#detaching;
+  }
+
+  /** Puts the writes into the next flush. Until that has ended, no detached range is read, and `unflushed` isn't durable. */
+  #flushDetached(unflushed: Ranges, writes: readonly StoreWrite[]): void {
+    this.#unflushed = unionOf(this.#unflushed, unflushed);
+    this.#detaching = this.#flush(writes);
+    this.#detaching.then(
+      () => {
+        this.#unflushed = without(this.#unflushed, unflushed);
+      },
+      // If the flush fails, `loaded` starts over.
+      () => undefined,
+    );
   }
 
   /**
@@ -364,11 +382,25 @@ export class StoredLog {
   /**
    * Called with the entries that the replica has learned, which end any hole or undecided vote at their instances. That happens
    * when a node has lost its checkpoint, and learns its log again.
+   *
+   * After a failed installation, the replica learns entries below `logStart`. They must count as detached, or this node would
+   * report that it lacks them, and the backfill could put a hole over their last copy.
    */
   learned(entries: readonly Entry[]): void {
+    const { logStart } = this.#group.logCache;
+    if (this.#loadedStart < logStart) {
+      const detached = clipRanges(rangesOf(entries), { first: this.#loadedStart, end: logStart });
+      if (detached.length > 0) this.#addDetached(detached);
+    }
     if (this.#holes.length + this.#undecided.length === 0) return;
     const learned = rangesOf(entries);
     this.#markInBackground(without(this.#holes, learned), without(this.#undecided, learned));
+  }
+
+  #addDetached(learned: Ranges): void {
+    this.#chosen = unionOf(this.#chosen, learned);
+    // The variable is unchanged. It's only written to find out when the replica's records are on disk.
+    this.#flushDetached(learned, [holesVariable(this.#holes)]);
   }
 
   /** If the flush fails, the store is opened and loaded again, so no caller needs the error. */
