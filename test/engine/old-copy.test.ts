@@ -1,9 +1,11 @@
 // A node is started with an old copy of its disk. Its peers know what it has forgotten.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import type { GroupId } from '../../src/core/ids.js';
 import { PaxmeshError } from '../../src/engine/errors.js';
 import type { Group } from '../../src/engine/group/group.js';
 import { OPENINGS_KEPT, PEERS_VARIABLE } from '../../src/engine/group/guards/peer-positions.js';
+import type { Position } from '../../src/engine/messages.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { Cluster } from '../sim/cluster.js';
@@ -17,6 +19,11 @@ async function write(cluster: Cluster, node: string, count: number): Promise<voi
 function problems(cluster: Cluster, node: string): string {
   const checks = cluster.node(node).ready();
   return checks.flatMap(({ ok, code, detail }) => (ok ? [] : [`${code}: ${detail}`])).join();
+}
+
+/** Returns what the disk of `node` says about `peer`. */
+function positionOf(cluster: Cluster, node: string, peer: string, group?: GroupId): Position {
+  return JSON.parse(cluster.disk(node, group).variables.get(PEERS_VARIABLE) ?? '').peers[peer];
 }
 
 const oldCopy = /^needs-readmission: . remembers votes that are missing from the store/;
@@ -204,30 +211,94 @@ test('a peer does not forget the opening that reveals an old copy while its repo
   await cluster.until('the peer has told it', () => oldCopy.test(problems(cluster, node)));
 });
 
-test('a report that arrives while a group loads does not replace what the node remembers', async (context) => {
+test('a peer learns the opening of a node although the report with its origin is lost', async () => {
+  const cluster = await Cluster.start();
+  const [node = '', peer = ''] = cluster.others;
+  cluster.kill(node);
+  cluster.isLost = ({ from, message }) => from === node && message.type === 'position' && message.origin !== null;
+  await cluster.startNode(node);
+  await cluster.run(1500);
+  cluster.isLost = () => false;
+  await cluster.until('the peer has stored the opening', () => positionOf(cluster, peer, node).opening?.epoch === 2);
+});
+
+test('a peer recognizes an old copy of a node that has tried an empty store first', async () => {
+  const { cluster, master, node, away, putBack } = await withCopiedDisk();
+  cluster.kill(away);
+  await write(cluster, master, 1);
+  cluster.kill(master);
+  await cluster.startNode(away);
+
+  // The node has lost its disk. Without a majority it can't be readmitted, so the operator restores a snapshot.
+  await cluster.wipe(node);
+  await cluster.run(500);
+  cluster.kill(node);
+  cluster.kill(away);
+  putBack();
+  await cluster.startNode(away);
+  await cluster.startNode(node);
+  await cluster.until('the peer has told it', () => oldCopy.test(problems(cluster, node)));
+});
+
+/** Starts a node that needs a second to replay this group. It opens the group when it's already connected to its peers. */
+async function startWithSlowReplay(context: TestContext, cluster: Cluster, node: string, group: GroupId) {
+  const { open, read } = SegmentStore.prototype;
+  let slowStore: SegmentStore | undefined;
+  const opening = context.mock.method(SegmentStore.prototype, 'open', function (this: SegmentStore) {
+    slowStore = this;
+    return open.call(this);
+  });
+  await cluster.startNode(node);
+  opening.mock.restore();
+  async function readSlowly(this: SegmentStore, ...args: Parameters<typeof read>) {
+    if (this === slowStore && args[0] === group) {
+      slowStore = undefined;
+      await new Promise<void>((resolve) => cluster.time.after(1000, resolve));
+    }
+    return read.apply(this, args);
+  }
+  context.mock.method(SegmentStore.prototype, 'read', readSlowly);
+}
+
+test('a peer recognizes an old copy that connects while the peer replays the group', async (context) => {
   const cluster = await Cluster.start({ groups: ['main', 'one'] });
   await cluster.run(3000);
   const { id } = cluster.group('a', 'one') as Group;
-  const remembered = () => JSON.parse(cluster.disk('b', id).variables.get(PEERS_VARIABLE) ?? '').peers.c;
-  const before = remembered();
-  assert.notEqual(before.opening, null);
-
-  // `b` opens the group once `main` has caught up, and is still reading it when `c` reconnects and then dies.
-  cluster.kill('b');
-  const { load } = SegmentStore.prototype;
-  let finishLoading: (() => void) | undefined;
-  context.mock.method(SegmentStore.prototype, 'load', async function (this: SegmentStore, group: string, from: number) {
-    if (group === id) await new Promise<void>((resolve) => (finishLoading = resolve));
-    return load.call(this, group, from);
-  });
-  await cluster.startNode('b');
-  await cluster.until('b is reading the group', () => finishLoading !== undefined);
-  cluster.reconnect('c');
-  await cluster.run(100);
-  cluster.kill('c');
-  finishLoading?.();
+  const submit = () => cluster.group('a', 'one').proposals.submit({ machine: 'log', ...jsonDraft(1) });
+  await cluster.result(submit());
   await cluster.run(2000);
-  assert.deepEqual(remembered(), before);
+  cluster.kill('c');
+  const putBack = cluster.copyDisk('c');
+  await cluster.startNode('c');
+  await cluster.run(2000);
+  cluster.kill('b');
+  await cluster.result(submit());
+  cluster.kill('c');
+  putBack();
+
+  // From now on, `a` only takes part in `main`. The copy starts twice, so that its epoch is higher than the one that `b` remembers.
+  cluster.isLost = ({ from, to, group }) => group === id && (from === 'a' || to === 'a');
+  await cluster.startNode('c');
+  cluster.kill('c');
+  await cluster.startNode('c');
+  await startWithSlowReplay(context, cluster, 'b', id);
+  await cluster.run(4000);
+  assert.match((cluster.group('c', 'one') as Group).tracker.lostVote ?? '', /^b remembers votes/);
+});
+
+test('a node that replays a group keeps the position of a newer member that is down', async (context) => {
+  const cluster = await Cluster.start({ groups: ['main', 'one'], leaseMs: 1000 });
+  await cluster.run(2000);
+  const { id } = cluster.group('a', 'one') as Group;
+  await cluster.join('d', true);
+  await cluster.run(8000);
+  const { opening } = positionOf(cluster, 'b', 'd', id);
+  assert.notEqual(opening, null);
+  for (const node of ['b', 'c', 'd']) cluster.kill(node);
+  await cluster.startNode('c');
+  await startWithSlowReplay(context, cluster, 'b', id);
+  await cluster.run(5000);
+  assert.deepEqual(positionOf(cluster, 'b', 'd', id).opening, opening);
 });
 
 test('nodes that are killed and started again keep their votes', async () => {

@@ -388,10 +388,22 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a peer does not forget the opening that reveals an old copy while its report is lost',
   ),
   scripted(
-    'a report is recorded while the group loads',
-    { 'reports-wait-for-the-load': ['unknown', 'unwritten'] },
+    'a node exchanges positions during its replay',
+    { 'reports-wait-for-the-replay': instead('true') },
     'test/engine/old-copy.test.ts',
-    'a report that arrives while a group loads does not replace what the node remembers',
+    'a peer recognizes an old copy that connects while the peer replays the group',
+  ),
+  scripted(
+    'a lost origin is not requested again',
+    { 'origins-are-requested-again': never },
+    'test/engine/old-copy.test.ts',
+    'a peer learns the opening of a node although the report with its origin is lost',
+  ),
+  scripted(
+    'an empty store erases the position of the listed one',
+    { 'listed-stores-are-remembered': skip },
+    'test/engine/old-copy.test.ts',
+    'a peer recognizes an old copy of a node that has tried an empty store first',
   ),
   scripted(
     'an old copy confirms a read before its peer has reported',

@@ -2,29 +2,32 @@
 // and has the right identity, so no local check can detect the problem, but the node might have forgotten promises and votes.
 //
 // Each node therefore remembers a position for each peer's store: the highest promise and instance that it has seen from that
-// peer, and the store's epoch, which counts how often it was opened. When two nodes connect, each tells the other what it
-// remembers about it. A node whose store has less than that stops voting until it's readmitted.
+// peer, and the store's latest opening, which is the start of a process on it. When two nodes connect, each tells the other what
+// it remembers about it. A node whose store has less than that stops voting until it's readmitted.
 //
-// The epoch helps when the peer was away for the last votes. But a copy that is started often enough reaches the same epoch, so
-// each epoch is paired with the origin, the id of the process that opened the store:
+// The opening helps when the peer was away for the last votes. It has an epoch, which counts how often the store was opened. But
+// a copy that is started often enough reaches the same epoch, so each epoch is paired with the origin, the id of the process:
 //
 //     the store:   epoch 3, origin p --+--> epoch 4, origin q      a peer remembers (4, q)
 //                                      |
 //     a copy:                          +--> epoch 4, origin r      its own epoch 4 has another origin, so it's a copy
 //
-// The check is best effort, because it needs a peer that has seen what was lost. These invariants ensure that one such peer is
-// enough:
+// The check is best effort, because the copy must meet a peer that has seen what was lost before it votes with others. The
+// invariants, and what goes wrong without them:
 //
 // 1. Until a peer's report has arrived, this node ignores that peer's messages about votes and reads (`mayUse`). Otherwise it
 //    could cast a contradicting vote before it finds out.
-// 2. A node only reports its origin once that's on its disk. So a store that lacks an opening which a peer remembers must be a
-//    copy. Otherwise it could also be the real store after a crash, and a copy that crashed while it started would go unnoticed.
-// 3. A node only reports its origin to a peer after it has checked that peer's report. The peer replaces the opening that it
-//    remembers with the new one, so otherwise a copy could erase the evidence, and then lose the link before it's told.
-// 4. Nothing is reported or recorded until the stored positions are loaded. Otherwise this node would tell a copy that it
-//    remembers nothing, and overwrite what it did remember.
+// 2. A node only reports its origin once that's on its disk. If it reported earlier, the real store could lack that opening after
+//    a crash, so a missing opening would prove nothing. A copy that crashed while it started would then go unnoticed.
+// 3. A node only reports its origin to a peer after it has checked that peer's report, because the peer then replaces the opening
+//    that it remembers. If it reported earlier, a copy could erase the evidence and lose the link before it finds out.
+// 4. No report is sent or used, and no position is dropped, until the log has been replayed. Before that, this node doesn't know
+//    the current members and their stores, so it would tell a copy that it remembers nothing.
+// 5. The position of a store is kept for as long as the membership lists it, even if its node connects with another store. An
+//    operator who has lost a disk might try an empty store first, and then a snapshot.
 import { type Ballot, compareBallots, maxBallot, NO_BALLOT } from '../../../core/ballot.js';
 import type { InstanceId, NodeId, StoreId } from '../../../core/ids.js';
+import { memberOf } from '../../../core/membership.js';
 import type { Message } from '../../../core/message.js';
 import { sharedMoment } from '../../loop/deadlines.js';
 import type { MachineReport, Opening, PeerMessage, Position, PositionReport } from '../../messages.js';
@@ -51,6 +54,7 @@ interface KnownPeer extends Position {
 interface Saved {
   readonly version: -1;
   readonly peers: Readonly<Record<NodeId, KnownPeer>>;
+  readonly displaced: Readonly<Record<NodeId, KnownPeer>>;
   readonly origins: Readonly<Record<number, string>>;
   readonly reports: readonly MachineReport[];
 }
@@ -58,15 +62,20 @@ interface Saved {
 export class PeerPositions {
   readonly #group: Uses;
   readonly #events: Events;
-  #peers = new Map<NodeId, KnownPeer>();
+  /** The position of the store with which each peer has last connected. */
+  readonly #peers = new Map<NodeId, KnownPeer>();
+  /** The position of the store that the membership lists, for each peer that has connected with another one since. */
+  readonly #displaced = new Map<NodeId, KnownPeer>();
+  /** Peers that have reported a new epoch, but not its origin yet. */
+  readonly #awaited = new Set<NodeId>();
   /** Peers that have reported what they know about this node since they connected. */
   readonly #reported = new Set<NodeId>();
   /** The last instance in the store when it was opened. */
   #loadedThrough: InstanceId = -1;
   /** The origins of the processes that have opened this store, by epoch. */
   #origins: Readonly<Record<number, string>> = {};
-  /** Whether this process's origin is in the store. It's `unknown` until the store was read. */
-  #ownOrigin: 'unknown' | 'unwritten' | 'writing' | 'stored' = 'unknown';
+  /** Whether this process's origin is in the store. */
+  #ownOrigin: 'unwritten' | 'writing' | 'stored' = 'unwritten';
 
   constructor(group: Uses, events: Events) {
     this.#group = group;
@@ -79,16 +88,23 @@ export class PeerPositions {
    */
   loaded(json: string | undefined, through: InstanceId): void {
     this.#loadedThrough = through;
-    const { peers = {}, origins = {}, reports = [] } = json === undefined ? {} : (JSON.parse(json) as Partial<Saved>);
+    const saved: Partial<Saved> = json === undefined ? {} : JSON.parse(json);
+    const { peers = {}, displaced = {}, origins = {}, reports = [] } = saved;
     const { epoch, origin } = this.#group;
     this.#ownOrigin = origins[epoch] === origin ? 'stored' : 'unwritten';
     this.#origins = Object.fromEntries(Object.entries({ ...origins, [epoch]: origin }).slice(-OPENINGS_KEPT));
     for (const [id, peer] of Object.entries(peers)) {
       if (this.#peers.has(id)) continue;
       this.#peers.set(id, peer);
+      if (displaced[id] !== undefined) this.#displaced.set(id, displaced[id]);
       this.#group.memory.heard(id, peer.stateBytesMax);
     }
     this.#group.reports.learned(reports);
+  }
+
+  /** Whether the log has been replayed since this process began to run the group. */
+  get #hasReplayed(): boolean {
+    return this.#group.tracker.replica !== null;
   }
 
   /** Called for a new link, and for each existing one when the store was opened again. */
@@ -112,9 +128,9 @@ export class PeerPositions {
 
   /** Handles a `position` message: checks this node's store against what the peer remembers, and records the peer's opening. */
   received(from: PeerHello, report: PositionReport): void {
-    const { epoch, origin, known, hasLostVotes, ask, stateBytesMax, machines, reports } = report;
-    // The peer is asked again when the group is loaded.
-    if (this.#ownOrigin === 'unknown') return;
+    const { epoch, known, hasLostVotes, ask, stateBytesMax, machines, reports } = report;
+    // The peer is asked again after the replay.
+    if (!this.#hasReplayed) return;
     const isFirst = !this.#reported.has(from.id);
     this.#reported.add(from.id);
     this.#group.tracker.reportedLostVotes(from.id, hasLostVotes);
@@ -126,15 +142,43 @@ export class PeerPositions {
       );
       return;
     }
-    // Answer the first report even if it doesn't ask for that, because the peer doesn't have this node's origin yet.
+    // Answer the first report even if it doesn't ask for that, because earlier ones from this node had no origin (invariant 3).
     if (ask || isFirst) this.#report(from.id, false);
     this.#group.memory.heard(from.id, stateBytesMax);
-    const before = this.#positionOf(from.id, from.store);
+    if (this.#record(from, report) || hasNews) this.#save(true);
+  }
+
+  /** Records the peer's store and its opening. Returns whether either is new. */
+  #record({ id, store }: PeerHello, { epoch, origin, stateBytesMax }: PositionReport): boolean {
+    const before = this.#positionOf(id, store);
+    const last = this.#peers.get(id);
+    const isOtherStore = last?.store !== store;
+    if (isOtherStore && last !== undefined && this.#isListed(id, last)) this.#displaced.set(id, last);
     const former = before?.opening ?? null;
-    const opening = origin !== null && epoch > (former?.epoch ?? 0) ? { epoch, origin } : former;
-    const { store } = from;
-    this.#peers.set(from.id, { promised: NO_BALLOT, through: -1, ...before, store, opening, stateBytesMax });
-    if (hasNews || opening !== former || stateBytesMax !== before?.stateBytesMax) this.save(true);
+    const isNewEpoch = epoch > (former?.epoch ?? 0);
+    const opening = isNewEpoch && origin !== null ? { epoch, origin } : former;
+    this.#peers.set(id, { promised: NO_BALLOT, through: -1, ...before, store, opening, stateBytesMax });
+    if (isNewEpoch && origin === null) {
+      this.#awaited.add(id);
+      this.#scheduleTick();
+    } else this.#awaited.delete(id);
+    return isOtherStore || opening !== former;
+  }
+
+  #isListed(id: NodeId, { store }: KnownPeer): boolean {
+    return memberOf(this.#group.tracker.newest, id)?.store === store;
+  }
+
+  /** Asks again for the origins that haven't arrived, because a report can get lost, and saves the positions. */
+  tick(): void {
+    const { loop, tracker } = this.#group;
+    loop.deadlines.clear('positions');
+    for (const peer of this.#awaited) {
+      if (tracker.isLive(peer)) this.#report(peer, true);
+      else this.#awaited.delete(peer);
+    }
+    if (this.#awaited.size > 0) this.#scheduleTick();
+    this.#save(false);
   }
 
   /** Advances the sender's position. A node only sends these messages when what they say is on its disk. */
@@ -149,12 +193,16 @@ export class PeerPositions {
     if (peer === undefined || (through <= peer.through && compareBallots(promised, peer.promised) <= 0)) return;
     peer.promised = maxBallot(peer.promised, promised);
     peer.through = Math.max(peer.through, through);
+    this.#scheduleTick();
+  }
+
+  #scheduleTick(): void {
     const { clock, loop } = this.#group;
     loop.deadlines.setBy('positions', sharedMoment(clock.now() + SAVE_MS, SAVE_MS));
   }
 
   #report(to: NodeId, ask: boolean): void {
-    if (this.#ownOrigin === 'unknown') return;
+    if (!this.#hasReplayed) return;
     const { epoch, loop, tracker, memory } = this.#group;
     // A group has no replica from the moment that it finds out that its store is a copy, until it has stored that.
     const hasChecked = this.#reported.has(to) && loop.replica !== null;
@@ -170,8 +218,7 @@ export class PeerPositions {
    * Returns the position of this store of a peer, or null. A wiped peer has a new store, to which the old position doesn't apply.
    */
   #positionOf(id: NodeId, store: StoreId | null): KnownPeer | null {
-    const peer = this.#peers.get(id);
-    return peer?.store === store ? peer : null;
+    return [this.#peers.get(id), this.#displaced.get(id)].find((peer) => peer?.store === store) ?? null;
   }
 
   /** Returns whether a peer remembers an opening, a promise or a vote of this node that its store doesn't have. */
@@ -194,17 +241,22 @@ export class PeerPositions {
    * Writes PEERS_VARIABLE. Promises and votes can wait for a later flush, because an outdated position only detects less. A new
    * opening needs its own flush, because it's all that reveals an old copy to a peer that missed its last votes.
    */
-  save(needsFlush = false): void {
+  #save(needsFlush: boolean): void {
     const { loop, tracker, reports } = this.#group;
-    loop.deadlines.clear('positions');
+    // A group without a replica must not write. Loading it ends with a `tick`.
+    if (loop.replica === null) return;
     for (const id of this.#peers.keys()) if (!tracker.isPresent(id)) this.#peers.delete(id);
+    for (const [id, peer] of this.#displaced) {
+      if (!this.#isListed(id, peer) || this.#peers.get(id)?.store === peer.store) this.#displaced.delete(id);
+    }
     const saved: Saved = {
       version: -1,
       peers: Object.fromEntries(this.#peers),
+      displaced: Object.fromEntries(this.#displaced),
       origins: this.#origins,
       reports: reports.others,
     };
-    if (this.#ownOrigin === 'unwritten' && loop.replica !== null) this.#storeOrigin(saved);
+    if (this.#ownOrigin === 'unwritten') this.#storeOrigin(saved);
     else loop.writeVariable(PEERS_VARIABLE, saved, needsFlush);
   }
 
