@@ -14,6 +14,10 @@
 // an undecided vote, never reads it as an entry, and offers it to readers, which can prove it with the checksum of the next
 // instance (kept-log.ts).
 //
+// If the store fails during an installation, the node keeps the new state, so `logStart` is after the checkpoint although the
+// store might still have the former log. That log then counts as detached, and so do the entries that the replica appends to it,
+// until the replica reaches `logStart` or installs a checkpoint again.
+//
 // The invariants:
 //
 // 1. The holes and undecided votes in memory are exactly those in the store's variables (gaps.ts), once the current flush has
@@ -365,7 +369,8 @@ export class StoredLog {
     this.#extending = written;
     await written;
     const start = this.#arriving[0]?.first ?? END_OF_LOG;
-    // If a checkpoint was installed during the write, the new part is detached with the rest.
+    // If a checkpoint was installed during the write, the new part is detached with the rest. `learned` can't have changed
+    // `#detaching`, because the backfill doesn't write while the replica is below `logStart`.
     if (detaching !== this.#detaching) this.#chosen = unionOf(this.#chosen, this.#arriving);
     else if (start < logCache.storeStart) logCache.extended(start);
     this.#arriving = [];
@@ -380,8 +385,8 @@ export class StoredLog {
   }
 
   /**
-   * Called with the entries that the replica has learned, which end any hole or undecided vote at their instances. That happens
-   * when a node has lost its checkpoint, and learns its log again.
+   * Called with each batch of entries that the replica has learned. A node that has lost its checkpoint learns its log again, and
+   * those entries end any hole or undecided vote at their instances.
    *
    * After a failed installation, the replica learns entries below `logStart`. They must count as detached, or this node would
    * report that it lacks them, and the backfill could put a hole over their last copy.
