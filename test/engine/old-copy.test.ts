@@ -104,15 +104,19 @@ async function withCopiedDisk() {
   return { cluster, master, node, away, putBack };
 }
 
-test('a node with an old copy does not vote while the report of its peer is lost', async () => {
+/** Only the master and the node have the last value. The master dies, and the node forgets its vote. All nodes are stopped. */
+async function withForgottenVote() {
   const { cluster, master, node, away, putBack } = await withCopiedDisk();
-
-  // Only the master and the node have the next value. The master dies, and the node forgets its vote.
   cluster.kill(away);
   await write(cluster, master, 1);
   cluster.kill(master);
   cluster.kill(node);
   putBack();
+  return { cluster, node, away };
+}
+
+test('a node with an old copy does not vote while the report of its peer is lost', async () => {
+  const { cluster, node, away } = await withForgottenVote();
 
   // The third node could tell it that, but only its other messages arrive. It proposes a value for the same instance.
   cluster.isLost = ({ to, message }) => to === node && message.type === 'position';
@@ -144,12 +148,7 @@ test('a node with an old copy takes no part in a read while the report of its pe
 });
 
 test('an old copy is recognized although it crashed during the start that a peer remembers', async () => {
-  const { cluster, master, node, away, putBack } = await withCopiedDisk();
-  cluster.kill(away);
-  await write(cluster, master, 1);
-  cluster.kill(master);
-  cluster.kill(node);
-  putBack();
+  const { cluster, node, away } = await withForgottenVote();
 
   // This start takes the epoch that the peer remembers, but doesn't store its origin.
   const release = cluster.hangDisk(node);
@@ -190,12 +189,7 @@ test('a node keeps its vote if a peer only remembers an opening that is too old 
 });
 
 test('a peer does not forget the opening that reveals an old copy while its report is lost', async () => {
-  const { cluster, master, node, away, putBack } = await withCopiedDisk();
-  cluster.kill(away);
-  await write(cluster, master, 1);
-  cluster.kill(master);
-  cluster.kill(node);
-  putBack();
+  const { cluster, node, away } = await withForgottenVote();
 
   // After one start on its own, the copy has a higher epoch than the one that the peer remembers.
   await cluster.startNode(node);
@@ -240,8 +234,8 @@ test('a peer recognizes an old copy of a node that has tried an empty store firs
   await cluster.until('the peer has told it', () => oldCopy.test(problems(cluster, node)));
 });
 
-/** Starts a node that needs a second to replay this group. It opens the group when it's already connected to its peers. */
-async function startWithSlowReplay(context: TestContext, cluster: Cluster, node: string, group: GroupId) {
+/** Starts a node that needs `ms` to replay this group. It opens the group when it's already connected to its peers. */
+async function startWithSlowReplay(context: TestContext, cluster: Cluster, node: string, group: GroupId, ms = 1000) {
   const { open, read } = SegmentStore.prototype;
   let slowStore: SegmentStore | undefined;
   const opening = context.mock.method(SegmentStore.prototype, 'open', function (this: SegmentStore) {
@@ -253,7 +247,7 @@ async function startWithSlowReplay(context: TestContext, cluster: Cluster, node:
   async function readSlowly(this: SegmentStore, ...args: Parameters<typeof read>) {
     if (this === slowStore && args[0] === group) {
       slowStore = undefined;
-      await new Promise<void>((resolve) => cluster.time.after(1000, resolve));
+      await new Promise<void>((resolve) => cluster.time.after(ms, resolve));
     }
     return read.apply(this, args);
   }
@@ -299,6 +293,57 @@ test('a node that replays a group keeps the position of a newer member that is d
   await startWithSlowReplay(context, cluster, 'b', id);
   await cluster.run(5000);
   assert.deepEqual(positionOf(cluster, 'b', 'd', id).opening, opening);
+});
+
+test('a node keeps its vote after it ran on an empty store while a peer replayed the group', async (context) => {
+  const cluster = await Cluster.start({ groups: ['main', 'one'] });
+  await cluster.run(3000);
+  const { id } = cluster.group('a', 'one') as Group;
+  const submit = () => cluster.group('a', 'one').proposals.submit({ machine: 'log', ...jsonDraft(1) });
+  await cluster.result(submit());
+  await cluster.run(2000);
+  cluster.kill('c');
+  const putBack = cluster.copyDisk('c');
+  for (let count = 0; count < 3; count++) await cluster.result(submit());
+  cluster.kill('b');
+
+  // The volume of `c` isn't mounted, so it starts with an empty store, and learns more than its real store has.
+  await cluster.wipe('c');
+  await startWithSlowReplay(context, cluster, 'b', id, 8000);
+  await cluster.run(10_000);
+  cluster.kill('c');
+  putBack();
+
+  // The report of `b` arrives before `c` has caught up.
+  cluster.isLost = ({ from, group, message }) => from === 'a' && group === id && message.type === 'teach';
+  await cluster.startNode('c');
+  await cluster.run(3000);
+  assert.equal(problems(cluster, 'c'), '');
+});
+
+test('a node stops asking for the origin of a peer that has left the group', async () => {
+  const cluster = await Cluster.start({ nodes: ['a', 'b', 'c', 'd'], leaseMs: 1000 });
+  const { groups } = cluster.node('a');
+  await cluster.run(2000);
+  await cluster.result(groups.add('one'));
+  await cluster.result(groups.place('one', ['b', 'c', 'd']));
+  await cluster.run(10_000);
+  const { id, tracker } = cluster.group('b', 'one') as Group;
+  const moved = groups.place('one', ['a', 'b', 'c']);
+  // `d` learns its removal from a `teach`, so a restart knows of it, and ends the group right after opening it.
+  cluster.isLost = ({ to, group, message }) => to === 'd' && group === id && message.type === 'accept';
+  const hasLeft = () => !cluster.disk('d', id).variables.get('membership')?.includes('"id":"d"');
+  await cluster.until('d has stored its removal', hasLeft);
+  cluster.kill('d');
+  await cluster.result(moved);
+  await cluster.run(10_000);
+  await cluster.startNode('d');
+  await cluster.run(10_000);
+  assert.equal(tracker.isLive('d'), true);
+  const since = cluster.sent.length;
+  await cluster.run(10_000);
+  const asked = cluster.sent.slice(since).filter(({ group, message }) => group === id && message.type === 'position');
+  assert.equal(asked.length, 0);
 });
 
 test('nodes that are killed and started again keep their votes', async () => {

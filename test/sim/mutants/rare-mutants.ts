@@ -406,6 +406,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a peer recognizes an old copy of a node that has tried an empty store first',
   ),
   scripted(
+    'the progress of a new store is credited to the former one',
+    { 'positions-belong-to-stores': instead('false') },
+    'test/engine/old-copy.test.ts',
+    'a node keeps its vote after it ran on an empty store while a peer replayed the group',
+  ),
+  scripted(
     'an old copy confirms a read before its peer has reported',
     { 'read-requests-wait-for-reports': always },
     'test/engine/old-copy.test.ts',

@@ -40,7 +40,7 @@ type Events = Pick<GroupComponents, 'lostVotes'>;
 
 /** Variable in the store with the positions of all peers. */
 export const PEERS_VARIABLE = 'peers';
-/** Positions change with each vote, and are saved this often. */
+/** Positions change with each vote, and are saved this often. A missing origin is requested at the same interval. */
 const SAVE_MS = 1000;
 /** Number of openings of its own store that a node remembers. */
 export const OPENINGS_KEPT = 50;
@@ -174,7 +174,9 @@ export class PeerPositions {
     const { loop, tracker } = this.#group;
     loop.deadlines.clear('positions');
     for (const peer of this.#awaited) {
-      if (tracker.isLive(peer)) this.#report(peer, true);
+      // A node that has left the group stays connected, but never answers.
+      const isMember = memberOf(tracker.newest, peer) !== undefined;
+      if (isMember && tracker.isLive(peer)) this.#report(peer, true);
       else this.#awaited.delete(peer);
     }
     if (this.#awaited.size > 0) this.#scheduleTick();
@@ -190,7 +192,9 @@ export class PeerPositions {
 
   #advance(from: NodeId, promised: Ballot, through: InstanceId): void {
     const peer = this.#peers.get(from);
-    if (peer === undefined || (through <= peer.through && compareBallots(promised, peer.promised) <= 0)) return;
+    // An `ask` can arrive before the sender's report. If the sender has another store now, this is the former store's position.
+    if (peer === undefined || peer.store !== this.#group.tracker.storeOf(from)) return;
+    if (through <= peer.through && compareBallots(promised, peer.promised) <= 0) return;
     peer.promised = maxBallot(peer.promised, promised);
     peer.through = Math.max(peer.through, through);
     this.#scheduleTick();
@@ -215,7 +219,7 @@ export class PeerPositions {
   }
 
   /**
-   * Returns the position of this store of a peer, or null. A wiped peer has a new store, to which the old position doesn't apply.
+   * Returns the position of the peer's store `store`, or null. A wiped peer has a new store, to which the old position doesn't apply.
    */
   #positionOf(id: NodeId, store: StoreId | null): KnownPeer | null {
     return [this.#peers.get(id), this.#displaced.get(id)].find((peer) => peer?.store === store) ?? null;
