@@ -57,8 +57,19 @@ async function forEach(
   }
 }
 
+/**
+ * Sends a request, and returns the answer with its effects. Masters also release their leases without being asked, to spread them
+ * over the nodes, so a release only counts if the operation asks for one.
+ */
+async function sendAndWatch(site: Site, operation: Operation, variant: Variant) {
+  const [answer, effects] = await effectsOf(site, () => send(site, operation, variant));
+  const releases = ['releaseMaster', 'transferMaster'].includes(operation.operationId);
+  const isHandover = (effect: string) => effect.includes('"machine":"$master"') && effect.includes('"op":"release"');
+  return [answer, releases ? effects : effects.filter((effect) => !isHandover(effect))] as const;
+}
+
 async function takesEffect(site: Site, operation: Operation, variant: Variant): Promise<void> {
-  const [{ status, headers, text }, effects] = await effectsOf(site, () => send(site, operation, variant));
+  const [{ status, headers, text }, effects] = await sendAndWatch(site, operation, variant);
   assert.ok(status < 300, `the request was refused: ${text}`);
   assert.equal(headers.get('idempotency-replayed'), null);
   assert.notDeepEqual(effects, [], 'the request had no effect, so a repeat would prove nothing');
@@ -72,8 +83,8 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
       await takesEffect(site, operation, { ...variant, key });
       await prepare(site, operation);
       const parameters = { ...variant.parameters, timeoutMs: 30_000 };
-      const repeat = () => send(site, operation, { ...variant, parameters, key, spelling: encoded });
-      const [{ status, headers, json, text }, effects] = await effectsOf(site, repeat);
+      const repeat = { ...variant, parameters, key, spelling: encoded };
+      const [{ status, headers, json, text }, effects] = await sendAndWatch(site, operation, repeat);
       assert.deepEqual(effects, []);
       assert.equal(headers.get('idempotency-replayed'), 'true', text);
       assert.ok(status < 300 || json.outcome === 'committed', text);
@@ -86,7 +97,7 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
       const { json: unknown } = await send(site, operation, { ...variant, key, token: 'wrong' });
       assert.equal(unknown.outcome, 'unknown');
       assert.equal((await call(site, `DELETE ${unknown.cancel}`)).json.state, 'cancelled');
-      const [{ json, text }, effects] = await effectsOf(site, () => send(site, operation, { ...variant, key }));
+      const [{ json, text }, effects] = await sendAndWatch(site, operation, { ...variant, key });
       assert.deepEqual([json?.code, json?.outcome, effects], ['cancelled', 'none', []], text);
       await takesEffect(site, operation, { ...variant, key: randomUUID() });
     }));
@@ -96,7 +107,7 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
     for (const group of new Set(['main', site.group]))
       await takesEffect(site, named('propose'), { parameters: { group }, key, body: 'another request' });
     await forEach(site, KEYED, async (operation, variant) => {
-      const [{ json, text }, effects] = await effectsOf(site, () => send(site, operation, { ...variant, key }));
+      const [{ json, text }, effects] = await sendAndWatch(site, operation, { ...variant, key });
       assert.deepEqual([json?.code, effects], ['idempotency-key-reused', []], text);
     });
   });
@@ -107,7 +118,7 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
     const others = WRITES.filter((each) => !KEYED.includes(each));
     assert.deepEqual(others.map(({ operationId }) => operationId).sort(), Object.keys(EXCEPTIONS.key).sort());
     await forEach(site, others, async (operation, variant) => {
-      const [{ status, text }, effects] = await effectsOf(site, () => send(site, operation, { ...variant, key }));
+      const [{ status, text }, effects] = await sendAndWatch(site, operation, { ...variant, key });
       assert.ok(status < 300, text);
       assert.deepEqual(
         effects.filter((each) => !each.includes('"op":"cancel"')),
