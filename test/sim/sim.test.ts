@@ -22,8 +22,8 @@ const PROFILES: readonly Profile[] = [
 
 /** Few seeds restore values. `npm run sim -- --profile NAME --seed N` shows what a seed does. */
 const MOVING_SEEDS: readonly (readonly [number, Profile])[] = [
-  [48, 'lost-pages'],
-  [77, 'lost-pages'],
+  [23, 'lost-pages'],
+  [32, 'lost-pages'],
   [23, 'streams-on-full-disks'],
 ];
 
