@@ -216,6 +216,35 @@ test('a peer learns the opening of a node although the report with its origin is
   await cluster.until('the peer has stored the opening', () => positionOf(cluster, peer, node).opening?.epoch === 2);
 });
 
+/** Stops a follower, and drops its peer's requests for a report from now on, so that no retry can hide a missing report. */
+async function withLostRequests() {
+  const cluster = await Cluster.start();
+  const [node = '', peer = ''] = cluster.others;
+  cluster.kill(node);
+  cluster.isLost = ({ from, message }) => from === peer && message.type === 'position' && message.ask;
+  return { cluster, node, peer };
+}
+
+test('a node reports its origin as soon as it has checked the report of a peer', async () => {
+  const { cluster, node, peer } = await withLostRequests();
+  cluster.mute(peer);
+  await cluster.startNode(node);
+  await cluster.run(100);
+  cluster.reconnect(peer);
+  await cluster.run(100);
+  assert.equal(positionOf(cluster, peer, node).opening?.epoch, 2);
+});
+
+test('a node reports its origin as soon as it has stored it', async () => {
+  const { cluster, node, peer } = await withLostRequests();
+  const release = cluster.hangDisk(node);
+  await cluster.startNode(node);
+  await cluster.run(100);
+  release();
+  await cluster.run(100);
+  assert.equal(positionOf(cluster, peer, node).opening?.epoch, 2);
+});
+
 test('a peer recognizes an old copy of a node that has tried an empty store first', async () => {
   const { cluster, master, node, away, putBack } = await withCopiedDisk();
   cluster.kill(away);
@@ -232,6 +261,22 @@ test('a peer recognizes an old copy of a node that has tried an empty store firs
   await cluster.startNode(away);
   await cluster.startNode(node);
   await cluster.until('the peer has told it', () => oldCopy.test(problems(cluster, node)));
+});
+
+test('a peer forgets the position of a lost store once its node was readmitted', async () => {
+  const cluster = await Cluster.start();
+  const { master, others } = cluster;
+  const [node = ''] = others;
+  const displaced = () => Object.keys(JSON.parse(cluster.disk(master).variables.get(PEERS_VARIABLE) ?? '').displaced);
+  await cluster.wipe(node);
+  await cluster.run(500);
+  assert.deepEqual(displaced(), [node]);
+  await cluster.result(cluster.group(master).members.readmit(node));
+  await write(cluster, master, 1);
+  // The positions are saved a second after the vote, and reach the disk with the next flush.
+  await cluster.run(2000);
+  await write(cluster, master, 1);
+  assert.deepEqual(displaced(), []);
 });
 
 /** Starts a node that needs `ms` to replay this group. It opens the group when it's already connected to its peers. */
@@ -254,7 +299,8 @@ async function startWithSlowReplay(context: TestContext, cluster: Cluster, node:
   context.mock.method(SegmentStore.prototype, 'read', readSlowly);
 }
 
-test('a peer recognizes an old copy that connects while the peer replays the group', async (context) => {
+/** Writes a value to a second group, which has the returned `id`. Then stops `c` and copies its disk. */
+async function withCopiedSecondGroup() {
   const cluster = await Cluster.start({ groups: ['main', 'one'] });
   await cluster.run(3000);
   const { id } = cluster.group('a', 'one') as Group;
@@ -263,6 +309,11 @@ test('a peer recognizes an old copy that connects while the peer replays the gro
   await cluster.run(2000);
   cluster.kill('c');
   const putBack = cluster.copyDisk('c');
+  return { cluster, id, submit, putBack };
+}
+
+test('a peer recognizes an old copy that connects while the peer replays the group', async (context) => {
+  const { cluster, id, submit, putBack } = await withCopiedSecondGroup();
   await cluster.startNode('c');
   await cluster.run(2000);
   cluster.kill('b');
@@ -270,8 +321,9 @@ test('a peer recognizes an old copy that connects while the peer replays the gro
   cluster.kill('c');
   putBack();
 
-  // From now on, `a` only takes part in `main`. The copy starts twice, so that its epoch is higher than the one that `b` remembers.
+  // From now on, `a` only takes part in `main`.
   cluster.isLost = ({ from, to, group }) => group === id && (from === 'a' || to === 'a');
+  // The copy starts twice, so that its epoch is higher than the one that `b` remembers.
   await cluster.startNode('c');
   cluster.kill('c');
   await cluster.startNode('c');
@@ -296,14 +348,7 @@ test('a node that replays a group keeps the position of a newer member that is d
 });
 
 test('a node keeps its vote after it ran on an empty store while a peer replayed the group', async (context) => {
-  const cluster = await Cluster.start({ groups: ['main', 'one'] });
-  await cluster.run(3000);
-  const { id } = cluster.group('a', 'one') as Group;
-  const submit = () => cluster.group('a', 'one').proposals.submit({ machine: 'log', ...jsonDraft(1) });
-  await cluster.result(submit());
-  await cluster.run(2000);
-  cluster.kill('c');
-  const putBack = cluster.copyDisk('c');
+  const { cluster, id, submit, putBack } = await withCopiedSecondGroup();
   for (let count = 0; count < 3; count++) await cluster.result(submit());
   cluster.kill('b');
 

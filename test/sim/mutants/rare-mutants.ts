@@ -394,10 +394,40 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a peer recognizes an old copy that connects while the peer replays the group',
   ),
   scripted(
+    'a node drops the positions of members that its replay has not reached yet',
+    { 'reports-wait-for-the-replay': instead('true'), 'positions-outlast-the-replay': never },
+    'test/engine/old-copy.test.ts',
+    'a node that replays a group keeps the position of a newer member that is down',
+  ),
+  scripted(
     'a lost origin is not requested again',
     { 'origins-are-requested-again': never },
     'test/engine/old-copy.test.ts',
     'a peer learns the opening of a node although the report with its origin is lost',
+  ),
+  scripted(
+    'a former member is asked for its origin forever',
+    { 'only-members-are-asked': instead('true') },
+    'test/engine/old-copy.test.ts',
+    'a node stops asking for the origin of a peer that has left the group',
+  ),
+  scripted(
+    'a first report is only answered if it asks for that',
+    { 'first-reports-are-answered': instead('ask') },
+    'test/engine/old-copy.test.ts',
+    'a node reports its origin as soon as it has checked the report of a peer',
+  ),
+  scripted(
+    'a stored origin is only reported on request',
+    { 'stored-origins-are-reported': skip },
+    'test/engine/old-copy.test.ts',
+    'a node reports its origin as soon as it has stored it',
+  ),
+  scripted(
+    'the position of a replaced store is kept forever',
+    { 'unlisted-stores-are-forgotten': skip },
+    'test/engine/old-copy.test.ts',
+    'a peer forgets the position of a lost store once its node was readmitted',
   ),
   scripted(
     'an empty store erases the position of the listed one',
