@@ -161,6 +161,25 @@ test('an old copy is recognized although it crashed during the start that a peer
   await cluster.until('the peer has told it', () => oldCopy.test(problems(cluster, node)));
 });
 
+test('a node remembers that it is an old copy if its store fails to record that', async () => {
+  const { cluster, node, away } = await withForgottenVote();
+  await cluster.startNode(node);
+  await cluster.run(100);
+  cluster.onSent = ({ to, message }) => {
+    if (to === node && message.type === 'position') cluster.failNextCommit(node, 'before');
+  };
+  await cluster.startNode(away);
+  await cluster.until('the peer has told it', () => cluster.events.some(({ name }) => name === 'damage'));
+
+  // The peer can't tell it a second time.
+  cluster.kill(away);
+  await cluster.run(1000);
+  assert.match(problems(cluster, node), oldCopy);
+  cluster.kill(node);
+  await cluster.startNode(node);
+  assert.match(problems(cluster, node), oldCopy);
+});
+
 test('a node that crashes before it has stored its origin keeps its vote', async () => {
   const cluster = await Cluster.start();
   const [node = ''] = cluster.others;
@@ -214,6 +233,25 @@ test('a peer learns the opening of a node although the report with its origin is
   await cluster.run(1500);
   cluster.isLost = () => false;
   await cluster.until('the peer has stored the opening', () => positionOf(cluster, peer, node).opening?.epoch === 2);
+});
+
+test('a lagging node learns the opening of a new member although the report with its origin is lost', async () => {
+  const cluster = await Cluster.start({ leaseMs: 1000 });
+  const [node = ''] = cluster.others;
+  cluster.kill(node);
+  await cluster.join('d', true);
+  await cluster.run(8000);
+
+  // The node doesn't learn that `d` is a member until its requests for the origin would have ended.
+  cluster.isLost = ({ from, to, message }) =>
+    to === node &&
+    (message.type === 'teach' || (from === 'd' && message.type === 'position' && message.origin !== null));
+  await cluster.startNode(node);
+  await cluster.run(2500);
+
+  // A message that advances a peer's position would also make it ask again, but a quiet group has none.
+  cluster.isLost = ({ to, message }) => to === node && ['ask', 'promised', 'accepted'].includes(message.type);
+  await cluster.until('it has stored the opening', () => positionOf(cluster, node, 'd').opening !== null);
 });
 
 /** Stops a follower, and drops its peer's requests for a report from now on, so that no retry can hide a missing report. */

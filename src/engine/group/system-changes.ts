@@ -6,6 +6,7 @@ import type { Command } from '../../state/format/command.js';
 import { MAIN } from '../../state/system/groups.js';
 import { PROTOCOL_VARIABLE } from '../log-store.js';
 import type { GroupComponents } from './group-components.js';
+import type { PeerPositions } from './guards/peer-positions.js';
 import type { CopyTracker } from './kept-log/copy-tracker.js';
 import type { DueWork } from './proposals/due-work.js';
 
@@ -30,6 +31,7 @@ interface Uses
     | 'tracker'
   > {
   readonly copyTracker: CopyTracker;
+  readonly positions: PeerPositions;
 }
 
 export class SystemChanges {
@@ -113,6 +115,7 @@ export class SystemChanges {
     reports.membersChanging(membership);
     tracker.changed(membership);
     this.#group.copyTracker.membersChanged(former);
+    this.#group.positions.membersChanged();
     lease.membersChanged(clock.now());
     // If this node has lost its vote after its lease ran out by its own clock, the others still honor that lease. Release it,
     // because a leaving server waits for the next master's first entry. A lease that still lasts is handed over by

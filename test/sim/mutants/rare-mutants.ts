@@ -401,15 +401,27 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a lost origin is not requested again',
-    { 'origins-are-requested-again': never },
+    { 'only-members-are-asked': always },
     'test/engine/old-copy.test.ts',
     'a peer learns the opening of a node although the report with its origin is lost',
   ),
   scripted(
     'a former member is asked for its origin forever',
-    { 'only-members-are-asked': instead('true') },
+    { 'only-members-are-asked': never },
     'test/engine/old-copy.test.ts',
     'a node stops asking for the origin of a peer that has left the group',
+  ),
+  scripted(
+    'a node that has caught up does not ask new members for their origin',
+    { 'new-members-are-asked': never },
+    'test/engine/old-copy.test.ts',
+    'a lagging node learns the opening of a new member although the report with its origin is lost',
+  ),
+  scripted(
+    'a node forgets that it is an old copy when its store fails',
+    { 'lost-votes-outlast-a-failed-write': skip },
+    'test/engine/old-copy.test.ts',
+    'a node remembers that it is an old copy if its store fails to record that',
   ),
   scripted(
     'a first report is only answered if it asks for that',

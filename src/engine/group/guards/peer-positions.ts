@@ -25,6 +25,8 @@
 //    the current members and their stores, so it would tell a copy that it remembers nothing.
 // 5. The position of a store is kept for as long as the membership lists it, even if its node connects with another store. An
 //    operator who has lost a disk might try an empty store first, and then a snapshot.
+// 6. Once a report has revealed a copy, the group has no replica until its store has recorded that, even if the store fails in
+//    between (Group.load). Otherwise it could vote again, or report its origin and erase the evidence.
 import { type Ballot, compareBallots, maxBallot, NO_BALLOT } from '../../../core/ballot.js';
 import type { InstanceId, NodeId, StoreId } from '../../../core/ids.js';
 import { memberOf } from '../../../core/membership.js';
@@ -173,14 +175,20 @@ export class PeerPositions {
   tick(): void {
     const { loop, tracker } = this.#group;
     loop.deadlines.clear('positions');
+    for (const peer of this.#awaited) if (!tracker.isLive(peer)) this.#awaited.delete(peer);
     for (const peer of this.#awaited) {
-      // A node that has left the group stays connected, but never answers.
-      const isMember = memberOf(tracker.newest, peer) !== undefined;
-      if (isMember && tracker.isLive(peer)) this.#report(peer, true);
-      else this.#awaited.delete(peer);
+      // A node that has left the group stays connected, but never answers. It's still awaited, because it could also be a new
+      // member that this node's log hasn't reached yet.
+      if (memberOf(tracker.newest, peer) === undefined) continue;
+      this.#report(peer, true);
+      this.#scheduleTick();
     }
-    if (this.#awaited.size > 0) this.#scheduleTick();
     this.#save(false);
+  }
+
+  /** Resumes the requests for origins, because an awaited peer might be a member now. */
+  membersChanged(): void {
+    if (this.#awaited.size > 0) this.#scheduleTick();
   }
 
   /** Advances the sender's position. A node only sends these messages when what they say is on its disk. */
