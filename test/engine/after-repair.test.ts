@@ -5,31 +5,9 @@ import { MachineWatches } from '../../plugins/feed/machine-watches.js';
 import { SUM_EVERY_INSTANCES } from '../../src/engine/group/guards/corruption-check.js';
 import { Bookmarks } from '../../src/http/bookmarks.js';
 import { FrameCache } from '../../src/http/frame-cache.js';
-import { readLines, writeLines } from '../../src/state/format/json-lines.js';
-import { jsonDraft, type StateMachine } from '../../src/state/state-machine.js';
+import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
-
-/** Has no digest, so only its results reveal that the nodes disagree on the price. */
-function till(price: () => number): StateMachine {
-  let total = 0;
-  return {
-    name: 'till',
-    apply: () => {
-      total += price();
-      return { result: total };
-    },
-    query: () => total,
-    snapshot: () => writeLines([total]),
-    restore: async (chunks) => {
-      let read = 0;
-      for await (const line of readLines<number>(chunks)) read = line;
-      return () => {
-        total = read;
-      };
-    },
-    shadow: () => till(price),
-  };
-}
+import { till } from './till.js';
 
 /** Returns a cluster whose node c has the total 2 instead of 1, and doesn't find out before `repair` is called. */
 async function withWrongNode() {

@@ -165,9 +165,7 @@ test('a node remembers that it is an old copy if its store fails to record that'
   const { cluster, node, away } = await withForgottenVote();
   await cluster.startNode(node);
   await cluster.run(100);
-  cluster.onSent = ({ to, message }) => {
-    if (to === node && message.type === 'position') cluster.failNextCommit(node, 'before');
-  };
+  cluster.failNextCommit(node, 'before', ({ type }) => type === 'votes-lost');
   await cluster.startNode(away);
   await cluster.until('the peer has told it', () => cluster.events.some(({ name }) => name === 'damage'));
 
@@ -233,6 +231,22 @@ test('a peer learns the opening of a node although the report with its origin is
   await cluster.run(1500);
   cluster.isLost = () => false;
   await cluster.until('the peer has stored the opening', () => positionOf(cluster, peer, node).opening?.epoch === 2);
+});
+
+test('a peer stores the opening of a node although its first write of that fails', async () => {
+  const cluster = await Cluster.start();
+  const [node = '', peer = ''] = cluster.others;
+  // After a restart, the peer has no open vote, so it has no other reason to flush.
+  cluster.kill(peer);
+  await cluster.startNode(peer);
+  await cluster.run(2000);
+  cluster.kill(node);
+  const isNewOpening = (json: string) => JSON.parse(json).peers?.[node].opening.epoch === 2;
+  cluster.failNextCommit(peer, 'before', (write) => write.type === 'variable' && isNewOpening(write.json));
+  await cluster.startNode(node);
+  await cluster.until('the store is back', () => cluster.events.some(({ name }) => name === 'store-back'));
+  await cluster.run(2000);
+  assert.equal(positionOf(cluster, peer, node).opening?.epoch, 2);
 });
 
 test('a lagging node learns the opening of a new member although the report with its origin is lost', async () => {

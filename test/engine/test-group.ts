@@ -143,9 +143,10 @@ export class TestGroup {
           this.sent.push({ to, message });
           this.onSent(to, message);
         },
-        writeVariable: (_group, name, json) => {
-          this.writes.push({ write: { type: 'variable', name, json }, durable: () => {}, failed: () => {} });
+        writeVariable: (_group, write) => {
+          this.writes.push({ write, durable: () => {}, failed: () => {} });
         },
+        retain: () => {},
         writeDurably: (_group, write) => {
           return new Promise((durable, failed) => {
             this.writes.push({ write, durable, failed });

@@ -228,7 +228,7 @@ test('a node that has missed that keepStreams was turned on keeps its values unt
 async function storeTrim(cluster: Cluster, node: NodeId): Promise<void> {
   await cluster.run(1000);
   for (const name of ['other', 'newest']) {
-    cluster.node(node).main.writeVariable(name, { version: -1 });
+    cluster.node(node).main.remember(name, { version: -1 });
     await cluster.run(100);
   }
 }

@@ -419,9 +419,39 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a node forgets that it is an old copy when its store fails',
-    { 'lost-votes-outlast-a-failed-write': skip },
+    { 'retained-writes-are-repeated': skip },
     'test/engine/old-copy.test.ts',
     'a node remembers that it is an old copy if its store fails to record that',
+  ),
+  scripted(
+    'a new opening is lost with a failed flush',
+    { 'openings-are-retained': [/remember/, 'writeVariable'] },
+    'test/engine/old-copy.test.ts',
+    'a peer stores the opening of a node although its first write of that fails',
+  ),
+  scripted(
+    'a difference of the state is lost with a failed flush',
+    { 'differences-are-retained': [/remember/, 'writeVariable'] },
+    'test/engine/findings-and-failures.test.ts',
+    'a node with a wrong state stays out of service after a restart, although its store failed to record that',
+  ),
+  scripted(
+    'the need to join is lost with a failed flush',
+    { 'leaving-is-retained': [/remember/, 'components.loop.writeVariable'] },
+    'test/engine/findings-and-failures.test.ts',
+    'a founder that is not listed asks to join after a restart, although its store failed to record that',
+  ),
+  scripted(
+    'a difference from an outage is only logged',
+    { 'differences-outlast-an-outage': skip },
+    'test/engine/findings-and-failures.test.ts',
+    'a node repairs a difference that it found while its store was down',
+  ),
+  scripted(
+    'a group continues with what it read before the store was reopened',
+    { 'skipped-groups-are-loaded-again': skip },
+    'test/engine/findings-and-failures.test.ts',
+    'a group does not vote if the store turns out to have lost writes during its first load',
   ),
   scripted(
     'a first report is only answered if it asks for that',

@@ -129,7 +129,7 @@ export class Bootstrap {
     const needed = Math.min(this.#others.length, votersOf(current).length - quorumOf(current) + 1);
     if (this.#others.filter(({ id }) => this.#emptyFounders.has(id)).length < needed) return;
     this.#passGuard();
-    this.#group.loop.writeVariable(MAY_FOUND, { version: -1 });
+    this.#group.loop.remember(MAY_FOUND, { version: -1 });
     this.#group.loop.input({ type: 'may-bootstrap' });
   }
 }

@@ -125,6 +125,14 @@ export class CorruptionCheck {
     this.#compare(instance);
   }
 
+  /**
+   * Called when the group was loaded. A repair can't begin during the replay at startup, or while the store is down, so a
+   * difference from that time has only been logged.
+   */
+  compareAgain(): void {
+    for (const instance of this.#ownSums.keys()) this.#compare(instance);
+  }
+
   /** Called when a checkpoint has replaced the state, which makes this node's checksums obsolete. */
   stateReplaced(): void {
     this.#ownSums.clear();
@@ -153,17 +161,18 @@ export class CorruptionCheck {
     const [peer, theirs] = other ?? others[0] ?? [];
     if (peer === undefined || theirs === undefined) return;
     const majority: Majority = other !== undefined ? 'theirs' : hasMajority(mine) ? 'mine' : null;
-    if (this.#traced.get(instance) === majority) return;
-    if (!this.#traced.has(instance)) this.differences++;
-    this.#traced.set(instance, majority);
-    dropOldest(this.#traced);
     const machines = pairsOf(mine, theirs).flatMap(([own, other]) => (own.digest === other.digest ? [] : own.name));
     const sums = { mine: mine.sum, theirs: theirs.sum };
-    this.#group.trace({
-      name: 'state-differs',
-      level: 'error',
-      fields: { instance, peer, machines: machines.join(', ') || null, ...sums, majority },
-    });
+    if (this.#traced.get(instance) !== majority) {
+      if (!this.#traced.has(instance)) this.differences++;
+      this.#traced.set(instance, majority);
+      dropOldest(this.#traced);
+      this.#group.trace({
+        name: 'state-differs',
+        level: 'error',
+        fields: { instance, peer, machines: machines.join(', ') || null, ...sums, majority },
+      });
+    }
     if (majority !== 'theirs' || !this.#health.isRunning) return;
     this.#startRepair({ version: instance, machines, ...sums, peers: votersWith(theirs) });
   }
@@ -202,7 +211,7 @@ export class CorruptionCheck {
     }
     const at = new Date(clock.wallMs()).toISOString();
     const difference: Difference = { gid: tracker.gid, ...found, at, replacedAt: null };
-    this.#group.loop.writeVariable(DIFFERENCE_VARIABLE, difference);
+    this.#group.loop.remember(DIFFERENCE_VARIABLE, difference);
     this.#health.differs(difference);
   }
 }

@@ -26,7 +26,7 @@
 // 5. The position of a store is kept for as long as the membership lists it, even if its node connects with another store. An
 //    operator who has lost a disk might try an empty store first, and then a snapshot.
 // 6. Once a report has revealed a copy, the group has no replica until its store has recorded that, even if the store fails in
-//    between (Group.load). Otherwise it could vote again, or report its origin and erase the evidence.
+//    between (loop/flusher.ts). Otherwise it could vote again, or report its origin and erase the evidence.
 import { type Ballot, compareBallots, maxBallot, NO_BALLOT } from '../../../core/ballot.js';
 import type { InstanceId, NodeId, StoreId } from '../../../core/ids.js';
 import { memberOf } from '../../../core/membership.js';
@@ -269,7 +269,8 @@ export class PeerPositions {
       reports: reports.others,
     };
     if (this.#ownOrigin === 'unwritten') this.#storeOrigin(saved);
-    else loop.writeVariable(PEERS_VARIABLE, saved, needsFlush);
+    else if (needsFlush) loop.remember(PEERS_VARIABLE, saved);
+    else loop.writeVariable(PEERS_VARIABLE, saved, false);
   }
 
   /** Writes the variable, and then reports this process's origin to the peers that are waiting for it. */

@@ -75,7 +75,7 @@ export class CatchUpSender {
     const { loop, tracker } = this.#group;
     if ((tracker.gid ?? gid) !== gid) return;
     tracker.announced = { gid, instance };
-    loop.writeVariable(ANNOUNCED_VARIABLE, { version: -1, gid, instance });
+    loop.remember(ANNOUNCED_VARIABLE, { version: -1, gid, instance });
     loop.send(peer, { type: 'recovery-known' });
     loop.input({ type: 'connected', peer });
   }

@@ -417,7 +417,7 @@ export class CopyTracker {
 
   #recordHandover(isUnfinished: boolean): void {
     if (isUnfinished !== this.#isHandingOver)
-      this.#group.loop.writeVariable(HANDOVER_VARIABLE, { version: -1, isUnfinished });
+      this.#group.loop.remember(HANDOVER_VARIABLE, { version: -1, isUnfinished });
     this.#isHandingOver = isUnfinished;
   }
 

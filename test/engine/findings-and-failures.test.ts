@@ -1,0 +1,110 @@
+// A node finds out something that isn't in its log, and its store fails at that moment. It must still act on the finding, and still
+// know it after a restart. old-copy.test.ts has the same for the positions of peers.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Applier } from '../../src/engine/group/applier.js';
+import type { Group } from '../../src/engine/group/group.js';
+import { SUM_EVERY_INSTANCES } from '../../src/engine/group/guards/corruption-check.js';
+import { DIFFERENCE_VARIABLE } from '../../src/engine/group/guards/difference.js';
+import { LEFT_VARIABLE } from '../../src/engine/node/joining.js';
+import { jsonDraft } from '../../src/state/state-machine.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
+import { Cluster } from '../sim/cluster.js';
+import { till } from './till.js';
+
+const hasLogged = (cluster: Cluster, event: string) => cluster.events.some(({ name }) => name === event);
+const submit = (cluster: Cluster, group?: string) =>
+  cluster.result(cluster.group('a', group).proposals.submit({ machine: 'log', ...jsonDraft(null) }));
+const total = (cluster: Cluster) => cluster.result(cluster.group('c').machines.query('till', null));
+
+/** Starts a cluster whose node `c` gets another total from its first sale than the others. */
+function withWrongPrice(): Promise<Cluster> {
+  return Cluster.start({ machines: (id) => [till(() => (id === 'c' ? 2 : 1))] });
+}
+
+/** Makes a sale, and writes until the nodes have compared their states. */
+async function sellAndCompare(cluster: Cluster): Promise<void> {
+  // The key makes the result a part of the state.
+  await cluster.result(
+    cluster.group('a').proposals.submit({ machine: 'till', ...jsonDraft(null), idempotencyKey: 'sale' }),
+  );
+  while (cluster.group('a').log.applied <= SUM_EVERY_INSTANCES) await submit(cluster);
+  await cluster.run(1000);
+}
+
+test('a node with a wrong state stays out of service after a restart, although its store failed to record that', async () => {
+  const cluster = await withWrongPrice();
+  cluster.isLost = ({ message }) => message.type === 'checkpoint-offer';
+  cluster.failNextCommit('c', 'before', (write) => write.type === 'variable' && write.name === DIFFERENCE_VARIABLE);
+  await sellAndCompare(cluster);
+  await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
+  cluster.kill('c');
+
+  // Its peers don't tell it a second time.
+  cluster.isLost = ({ message }) => message.type === 'checkpoint-offer' || message.type === 'progress';
+  await cluster.startNode('c');
+  await cluster.run(2000);
+  await assert.rejects(total(cluster), { code: 'halted' });
+});
+
+test('a node repairs a difference that it found while its store was down', async () => {
+  const cluster = await withWrongPrice();
+  // `c` only applies the entries during the outage, as if it had a backlog.
+  const applier = cluster.node('c').main.applier as Applier;
+  let resume = (): void => undefined;
+  const paused = applier.whilePaused(() => new Promise<void>((resolve) => (resume = resolve)));
+  await sellAndCompare(cluster);
+  const startStore = await cluster.stopStore('c');
+  resume();
+  await cluster.result(paused);
+  await cluster.until('c has found the difference', () => cluster.node('c').main.differences > 0);
+  // Its peers don't tell it a second time.
+  cluster.isLost = ({ message }) => message.type === 'progress';
+  startStore();
+  await cluster.until('c is repaired', () => hasLogged(cluster, 'state-replaced'));
+  assert.equal((await total(cluster)).answer, 1);
+});
+
+test('a founder that is not listed asks to join after a restart, although its store failed to record that', async () => {
+  const cluster = await Cluster.start();
+  const founders = ['a', 'b', 'c', 'd'];
+  cluster.isLost = ({ message }) => message.type === 'join-request';
+  cluster.failNextCommit('d', 'before', (write) => write.type === 'variable' && write.name === LEFT_VARIABLE);
+  await cluster.join('d', false, founders);
+  await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
+  await cluster.run(2000);
+  cluster.kill('d');
+  cluster.isLost = () => false;
+  await cluster.startNode('d', founders);
+  await cluster.until('d is a member', () => cluster.node('a').main.peers.some(({ id }) => id === 'd'));
+});
+
+test('a group does not vote if the store turns out to have lost writes during its first load', async (context) => {
+  const cluster = await Cluster.start({ groups: ['main', 'one'] });
+  await cluster.run(2000);
+  await submit(cluster, 'one');
+  await cluster.run(2000);
+  const { id } = cluster.group('c', 'one') as Group;
+  cluster.kill('c');
+
+  // The first load of the group reads the store, and then waits.
+  const { load } = SegmentStore.prototype;
+  let resume: (() => void) | undefined;
+  async function loadAndWait(this: SegmentStore, ...args: Parameters<typeof load>) {
+    const stored = await load.apply(this, args);
+    if (args[0] === id && resume === undefined) await new Promise<void>((resolve) => (resume = resolve));
+    return stored;
+  }
+  context.mock.method(SegmentStore.prototype, 'load', loadAndWait);
+  await cluster.startNode('c');
+  await cluster.until('the group was read', () => resume !== undefined);
+
+  cluster.failNextCommit('c', 'before');
+  await submit(cluster);
+  await cluster.until('the store has failed', () => hasLogged(cluster, 'store-failed'));
+  cluster.loseEnd('c');
+  await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
+  resume?.();
+  await cluster.run(3000);
+  assert.equal((cluster.group('c', 'one') as Group).replica?.mayVote, false);
+});
