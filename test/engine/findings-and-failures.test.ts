@@ -6,6 +6,8 @@ import type { Applier } from '../../src/engine/group/applier.js';
 import type { Group } from '../../src/engine/group/group.js';
 import { SUM_EVERY_INSTANCES } from '../../src/engine/group/guards/corruption-check.js';
 import { DIFFERENCE_VARIABLE } from '../../src/engine/group/guards/difference.js';
+import { CHECKPOINT_VARIABLE, checkpointOf } from '../../src/engine/group/log/checkpoint.js';
+import type { GroupWrites } from '../../src/engine/log-store.js';
 import { LEFT_VARIABLE } from '../../src/engine/node/joining.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
@@ -107,4 +109,52 @@ test('a group does not vote if the store turns out to have lost writes during it
   resume?.();
   await cluster.run(3000);
   assert.equal((cluster.group('c', 'one') as Group).replica?.mayVote, false);
+});
+
+test('a node with the right state is not outvoted by an old difference after the members have changed', async () => {
+  const machines = (id: string) => [till(() => (id === 'd' || id === 'e' ? 2 : 1))];
+  const cluster = await Cluster.start({ nodes: ['a', 'b', 'c', 'd', 'e'], machines });
+  await sellAndCompare(cluster);
+  const repairs = () => cluster.events.filter(({ name }) => name === 'state-replaced').length;
+  await cluster.until('d and e are repaired', () => repairs() === 2);
+  for (const id of ['b', 'c']) {
+    await cluster.run(3000);
+    await cluster.result(cluster.group('a').members.remove(id));
+  }
+
+  cluster.failNextCommit('a', 'before');
+  await submit(cluster);
+  await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
+  await cluster.run(5000);
+  assert.equal(repairs(), 2);
+});
+
+test('a finding is stored although an unfinished checkpoint has filled the disk', async (context) => {
+  const cluster = await Cluster.start();
+  const store = cluster.storeInUse('c');
+  await cluster.result(store.putBlock('main', 'unfinished', 0, Buffer.alloc(100)));
+  const commit = store.commit.bind(store);
+  context.mock.method(store, 'commit', async (batch: readonly GroupWrites[]) => {
+    if ((await store.checkpoints('main')).includes('unfinished')) throw new Error('the disk is full');
+    return commit(batch);
+  });
+  cluster.node('c').main.remember('finding', { version: -1 });
+  await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
+  assert.ok((await store.variables('main')).has('finding'));
+});
+
+test('making room for a finding keeps a checkpoint whose flush has failed, but reached the disk', async () => {
+  const cluster = await Cluster.start();
+  const { main } = cluster.node('c');
+  await submit(cluster);
+  cluster.failNextCommit('c', 'after', (write) => {
+    const isNaming = write.type === 'variable' && write.name === CHECKPOINT_VARIABLE;
+    if (isNaming) main.remember('finding', { version: -1 });
+    return isNaming;
+  });
+  await assert.rejects(cluster.result(main.checkpoints.take()), { code: 'store-unavailable' });
+  await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
+  const store = cluster.storeInUse('c');
+  const named = checkpointOf(await store.variables('main'));
+  assert.deepEqual(await cluster.result(store.checkpoints('main')), [named?.name]);
 });

@@ -448,6 +448,28 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node repairs a difference that it found while its store was down',
   ),
   scripted(
+    'an old checksum is judged by the current members',
+    {
+      'sums-have-their-members': instead(
+        'const { mine } = ownSum, { membership } = this.#group.replicated.membership;',
+      ),
+    },
+    'test/engine/findings-and-failures.test.ts',
+    'a node with the right state is not outvoted by an old difference after the members have changed',
+  ),
+  scripted(
+    'an unfinished checkpoint leaves no room for retained writes',
+    { 'room-for-retained-writes': skip },
+    'test/engine/findings-and-failures.test.ts',
+    'a finding is stored although an unfinished checkpoint has filled the disk',
+  ),
+  scripted(
+    'a checkpoint that the store names is dropped as unfinished',
+    { 'named-checkpoints-are-finished': instead('true') },
+    'test/engine/findings-and-failures.test.ts',
+    'making room for a finding keeps a checkpoint whose flush has failed, but reached the disk',
+  ),
+  scripted(
     'a group continues with what it read before the store was reopened',
     { 'skipped-groups-are-loaded-again': skip },
     'test/engine/findings-and-failures.test.ts',

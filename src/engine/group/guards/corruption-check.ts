@@ -9,7 +9,7 @@
 // - The two nodes run different versions of a machine.
 // - Replaying the log after a restart gives a different state from the one that this node had when it stopped.
 import type { InstanceId, NodeId } from '../../../core/ids.js';
-import { quorumOf, votersOf } from '../../../core/membership.js';
+import { type Membership, quorumOf, votersOf } from '../../../core/membership.js';
 import type { MachineDigest } from '../../../state/snapshot/state-snapshots.js';
 import type { StateSum } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
@@ -34,6 +34,16 @@ interface Stopped {
   readonly digests: readonly MachineDigest[];
 }
 
+/** One of this node's checksums. */
+interface OwnSum {
+  readonly mine: StateSum;
+  /**
+   * The members at its instance, whose majority decides. If the current members did, a former minority with a wrong checksum could
+   * become the majority when others leave.
+   */
+  readonly membership: Membership;
+}
+
 /** Whose state a majority of the voters has, or null if no state has a majority. */
 type Majority = 'mine' | 'theirs' | null;
 
@@ -41,7 +51,7 @@ export class CorruptionCheck {
   readonly #group: Uses;
   readonly #health: GroupHealth;
   /** This node's checksums, oldest first. */
-  readonly #ownSums = new Map<InstanceId, StateSum>();
+  readonly #ownSums = new Map<InstanceId, OwnSum>();
   /** Checksums of the peers, including those for instances that are not applied here yet. */
   readonly #peerSums = new Map<InstanceId, Map<NodeId, StateSum>>();
   /**
@@ -61,7 +71,7 @@ export class CorruptionCheck {
 
   /** The newest checksum of this node, or null. */
   get newest(): StateSum | null {
-    return [...this.#ownSums.values()].at(-1) ?? null;
+    return [...this.#ownSums.values()].at(-1)?.mine ?? null;
   }
 
   /** Must be called before the log is replayed. */
@@ -74,7 +84,9 @@ export class CorruptionCheck {
     if (instance % SUM_EVERY_INSTANCES !== 0) return;
     const digests = this.#digests(instance);
     if (digests === null) return;
-    this.#ownSums.set(instance, { instance, sum: this.#group.replicated.snapshots.digest(digests), digests });
+    const { replicated } = this.#group;
+    const mine = { instance, sum: replicated.snapshots.digest(digests), digests };
+    this.#ownSums.set(instance, { mine, membership: replicated.membership.membership });
     dropOldest(this.#ownSums);
     this.#compare(instance);
   }
@@ -143,15 +155,15 @@ export class CorruptionCheck {
    * peers'.
    */
   #compare(instance: InstanceId): void {
-    const mine = this.#ownSums.get(instance);
-    if (mine === undefined) return;
+    const ownSum = this.#ownSums.get(instance);
+    if (ownSum === undefined) return;
+    const { mine, membership } = ownSum;
     const reported = new Map<NodeId, StateSum>();
     for (const [peer, theirs] of this.#peerSums.get(instance) ?? []) {
       if (pairsOf(mine, theirs).every(([own, other]) => own.version === other.version)) reported.set(peer, theirs);
       else this.#compareVersions(peer, mine, theirs);
     }
     const others = [...reported].filter(([, { sum }]) => sum !== mine.sum);
-    const { membership } = this.#group.replicated.membership;
     const votersWith = ({ sum }: StateSum): readonly NodeId[] => {
       const sumOf = (id: NodeId) => (id === this.#group.self ? mine : reported.get(id))?.sum;
       return votersOf(membership).flatMap(({ id }) => (sumOf(id) === sum ? [id] : []));
