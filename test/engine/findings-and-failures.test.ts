@@ -12,6 +12,7 @@ import { LEFT_VARIABLE } from '../../src/engine/node/joining.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { Cluster } from '../sim/cluster.js';
+import { componentsOf } from '../sim/components.js';
 import { till } from './till.js';
 
 const hasLogged = (cluster: Cluster, event: string) => cluster.events.some(({ name }) => name === event);
@@ -131,7 +132,7 @@ test('a node with the right state is not outvoted by an old difference after the
 
 test('a finding is stored although an unfinished checkpoint has filled the disk', async (context) => {
   const cluster = await Cluster.start();
-  const store = cluster.storeInUse('c');
+  const { store } = componentsOf(cluster.node('c').main);
   await cluster.result(store.putBlock('main', 'unfinished', 0, Buffer.alloc(100)));
   const commit = store.commit.bind(store);
   context.mock.method(store, 'commit', async (batch: readonly GroupWrites[]) => {
@@ -154,7 +155,7 @@ test('making room for a finding keeps a checkpoint whose flush has failed, but r
   });
   await assert.rejects(cluster.result(main.checkpoints.take()), { code: 'store-unavailable' });
   await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
-  const store = cluster.storeInUse('c');
+  const { store } = componentsOf(cluster.node('c').main);
   const named = checkpointOf(await store.variables('main'));
   assert.deepEqual(await cluster.result(store.checkpoints('main')), [named?.name]);
 });

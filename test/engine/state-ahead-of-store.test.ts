@@ -127,14 +127,11 @@ test('a node asks for a restart if it needs the members in its checkpoint, but t
   cluster.damageCheckpoints('c');
   cluster.mute('c');
   await cluster.result(cluster.group('a').members.update('b', { url: 'http://elsewhere' }));
-  cluster.onSent = ({ to, message }) => {
-    if (to === 'c' && message.type === 'teach' && message.entries.length > 0) cluster.failNextCommit('c', 'before');
-  };
+  cluster.failNextCommit('c', 'before', ({ type }) => type === 'record');
   cluster.reconnect('c');
   const advice = () => cluster.events.find(({ name }) => name === 'store-still-failing')?.fields['detail'];
   await cluster.until('c cannot reopen its store', () => advice() !== undefined);
   assert.match(String(advice()), /damaged; restart this node$/);
-  cluster.onSent = () => {};
   await restart(cluster, 'c');
 });
 
