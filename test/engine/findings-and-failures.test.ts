@@ -6,7 +6,7 @@ import type { Applier } from '../../src/engine/group/applier.js';
 import type { Group } from '../../src/engine/group/group.js';
 import { SUM_EVERY_INSTANCES } from '../../src/engine/group/guards/corruption-check.js';
 import { DIFFERENCE_VARIABLE } from '../../src/engine/group/guards/difference.js';
-import { CHECKPOINT_VARIABLE, checkpointOf } from '../../src/engine/group/log/checkpoint.js';
+import { CHECKPOINT_VARIABLE, checkpointOf, checkpointVariable } from '../../src/engine/group/log/checkpoint.js';
 import type { GroupWrites } from '../../src/engine/log-store.js';
 import { LEFT_VARIABLE } from '../../src/engine/node/joining.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
@@ -144,7 +144,7 @@ test('a finding is stored although an unfinished checkpoint has filled the disk'
   assert.ok((await store.variables('main')).has('finding'));
 });
 
-test('making room for a finding keeps a checkpoint whose flush has failed, but reached the disk', async () => {
+test('making space for a finding keeps a checkpoint whose flush has failed, but reached the disk', async () => {
   const cluster = await Cluster.start();
   const { main } = cluster.node('c');
   await submit(cluster);
@@ -158,4 +158,34 @@ test('making room for a finding keeps a checkpoint whose flush has failed, but r
   const { store } = componentsOf(cluster.node('c').main);
   const named = checkpointOf(await store.variables('main'));
   assert.deepEqual(await cluster.result(store.checkpoints('main')), [named?.name]);
+});
+
+test('making space for a finding keeps the fallback of the checkpoint that the store names', async () => {
+  const cluster = await Cluster.start();
+  const { main } = cluster.node('c');
+  const { store, loop } = componentsOf(main);
+  await submit(cluster);
+  await cluster.result(main.checkpoints.take());
+  const named = checkpointOf(await store.variables('main'));
+  assert.ok(named !== null);
+  // Only the store knows of the fallback, as it is while a group is still in its first load.
+  for (const name of ['fallback', 'unfinished'])
+    await cluster.result(store.putBlock('main', name, 0, Buffer.alloc(100)));
+  await cluster.result(loop.writeDurably(checkpointVariable({ ...named, former: { ...named, name: 'fallback' } })));
+
+  await cluster.result(main.checkpoints.dropUnfinished());
+  assert.deepEqual(new Set(await cluster.result(store.checkpoints('main'))), new Set([named.name, 'fallback']));
+});
+
+test('a group that was removed does not store a late finding', async () => {
+  const cluster = await Cluster.start({ groups: ['main', 'one'] });
+  await cluster.run(2000);
+  const group = cluster.group('c', 'one') as Group;
+  const { store } = componentsOf(group);
+  await cluster.result(cluster.node('a').groups.remove('one'));
+  await cluster.until('c has ended the group', () => cluster.node('c').group('one') === undefined);
+
+  group.remember('finding', { version: -1 });
+  await cluster.run(1000);
+  assert.equal((await store.variables(group.id)).has('finding'), false);
 });

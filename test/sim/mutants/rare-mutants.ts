@@ -458,8 +458,8 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a node with the right state is not outvoted by an old difference after the members have changed',
   ),
   scripted(
-    'an unfinished checkpoint leaves no room for retained writes',
-    { 'room-for-retained-writes': skip },
+    'an unfinished checkpoint leaves no space for retained writes',
+    { 'space-for-retained-writes': skip },
     'test/engine/findings-and-failures.test.ts',
     'a finding is stored although an unfinished checkpoint has filled the disk',
   ),
@@ -467,7 +467,25 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a checkpoint that the store names is dropped as unfinished',
     { 'named-checkpoints-are-finished': instead('true') },
     'test/engine/findings-and-failures.test.ts',
-    'making room for a finding keeps a checkpoint whose flush has failed, but reached the disk',
+    'making space for a finding keeps a checkpoint whose flush has failed, but reached the disk',
+  ),
+  scripted(
+    'the fallback of a checkpoint is dropped as unfinished',
+    { 'named-fallbacks-are-finished': instead('true') },
+    'test/engine/findings-and-failures.test.ts',
+    'making space for a finding keeps the fallback of the checkpoint that the store names',
+  ),
+  scripted(
+    'a removed group still stores its findings',
+    { 'closed-groups-remember-nothing': never },
+    'test/engine/findings-and-failures.test.ts',
+    'a group that was removed does not store a late finding',
+  ),
+  scripted(
+    'a repeated write undoes a newer value of its variable',
+    { 'retained-values-are-replaced': never },
+    'test/engine/event-loop.test.ts',
+    'a retained variable is repeated with its newest value',
   ),
   scripted(
     'a group continues with what it read before the store was reopened',
