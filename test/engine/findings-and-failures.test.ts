@@ -1,7 +1,7 @@
 // A node finds out something that isn't in its log, and its store fails at that moment. It must still act on the finding, and still
 // know it after a restart. old-copy.test.ts has the same for the positions of peers.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import type { Applier } from '../../src/engine/group/applier.js';
 import type { Group } from '../../src/engine/group/group.js';
 import { SUM_EVERY_INSTANCES } from '../../src/engine/group/guards/corruption-check.js';
@@ -82,7 +82,8 @@ test('a founder that is not listed asks to join after a restart, although its st
   await cluster.until('d is a member', () => cluster.node('a').main.peers.some(({ id }) => id === 'd'));
 });
 
-test('a group does not vote if the store turns out to have lost writes during its first load', async (context) => {
+/** Restarts `c`, and fails its store while the first load of the group `one` waits. `resume` lets that load finish. */
+async function failDuringFirstLoad(context: TestContext): Promise<{ cluster: Cluster; resume(): void }> {
   const cluster = await Cluster.start({ groups: ['main', 'one'] });
   await cluster.run(2000);
   await submit(cluster, 'one');
@@ -105,11 +106,40 @@ test('a group does not vote if the store turns out to have lost writes during it
   cluster.failNextCommit('c', 'before');
   await submit(cluster);
   await cluster.until('the store has failed', () => hasLogged(cluster, 'store-failed'));
+  return { cluster, resume: () => resume?.() };
+}
+
+test('a group does not vote if the store turns out to have lost writes during its first load', async (context) => {
+  const { cluster, resume } = await failDuringFirstLoad(context);
   cluster.loseEnd('c');
   await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
-  resume?.();
+  resume();
   await cluster.run(3000);
   assert.equal((cluster.group('c', 'one') as Group).replica?.mayVote, false);
+});
+
+test('a group that finishes its first load while the store is down takes no checkpoint until it is reloaded', async (context) => {
+  const { cluster, resume } = await failDuringFirstLoad(context);
+  const { store } = componentsOf(cluster.node('c').main);
+  // The store is reopened, but the groups aren't reloaded yet.
+  const open = store.open.bind(store);
+  let reload: (() => void) | undefined;
+  context.mock.method(store, 'open', async () => {
+    const opening = await open();
+    await new Promise<void>((resolve) => (reload = resolve));
+    return opening;
+  });
+  await cluster.until('the store is open', () => reload !== undefined);
+  resume();
+  await cluster.run(50);
+
+  const { checkpoints } = cluster.group('c', 'one');
+  const refused = assert.rejects(checkpoints.take(), { code: 'store-unavailable' });
+  await cluster.run(500);
+  reload?.();
+  await cluster.result(refused);
+  await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
+  await cluster.result(checkpoints.take());
 });
 
 test('a node with the right state is not outvoted by an old difference after the members have changed', async () => {
@@ -128,6 +158,45 @@ test('a node with the right state is not outvoted by an old difference after the
   await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
   await cluster.run(5000);
   assert.equal(repairs(), 2);
+});
+
+test('a former sole voter does not overrule the members that have joined since', async () => {
+  let priceOnA = 1;
+  const machines = (id: string) => {
+    const price = id === 'a' ? priceOnA : 1;
+    return [till(() => price)];
+  };
+  const cluster = await Cluster.start({ nodes: ['a'], machines });
+  await sellAndCompare(cluster);
+  for (const id of ['b', 'c']) {
+    await cluster.join(id, true);
+    await cluster.result(cluster.group('a').members.add({ id, url: `http://${id}` }));
+    await cluster.run(3000);
+  }
+
+  priceOnA = 2;
+  cluster.kill('a');
+  await cluster.startNode('a');
+  await submit(cluster);
+  await cluster.run(10_000);
+  assert.ok(hasLogged(cluster, 'state-differs'));
+  assert.equal((await total(cluster)).answer, 1);
+
+  // The next checksum belongs to all three.
+  while (cluster.group('b').log.applied <= 2 * SUM_EVERY_INSTANCES) await submit(cluster);
+  await cluster.until('a is repaired', () => hasLogged(cluster, 'state-replaced'));
+  assert.equal((await cluster.result(cluster.group('a').machines.query('till', null))).answer, 1);
+});
+
+test('a finding is stored although the checkpoints cannot be listed', async (context) => {
+  const cluster = await Cluster.start();
+  const { main } = cluster.node('c');
+  const { store } = componentsOf(main);
+  context.mock.method(store, 'checkpoints', () => Promise.reject(new Error('EIO')));
+  cluster.failNextCommit('c', 'before');
+  main.remember('finding', { version: -1 });
+  await cluster.until('the store is back', () => hasLogged(cluster, 'store-back'));
+  assert.ok((await store.variables('main')).has('finding'));
 });
 
 test('a finding is stored although an unfinished checkpoint has filled the disk', async (context) => {

@@ -46,6 +46,55 @@ test('a node with a copy from before its last votes does not vote, whichever pee
   assert.equal(cluster.group(witness).master.view().self, false);
 });
 
+test('a master with a copy from its current term does not vote', async () => {
+  const cluster = await Cluster.start();
+  await cluster.run(3000);
+  const { master } = cluster;
+  const putBack = cluster.copyDisk(master);
+  await write(cluster, master, 5);
+  await cluster.run(1500);
+  cluster.kill(master);
+  putBack();
+  await cluster.startNode(master);
+  await cluster.run(1000);
+  assert.match(problems(cluster, master), oldCopy);
+});
+
+test('a master that is still writing reports what it has stored so far', async () => {
+  const cluster = await Cluster.start();
+  const { master, others } = cluster;
+  await write(cluster, master, 5);
+  const stored = cluster.group(master).log.lastChosen;
+  // The followers choose the next values, while the master's own votes wait for its disk.
+  cluster.hangDisk(master);
+  cluster.sent.length = 0;
+  await write(cluster, master, 5);
+  await cluster.run(1500);
+  const reports = cluster.sent.flatMap(({ from, to, message }) =>
+    from === master && to === others[0] && message.type === 'progress' ? message : [],
+  );
+  const { lastChosen = -1, storedThrough = -1 } = reports.at(-1) ?? {};
+  assert.ok(lastChosen > stored);
+  assert.ok(storedThrough >= stored - 1 && storedThrough <= stored, `${storedThrough} is not near ${stored}`);
+});
+
+test('a proposer with a copy from before its promise does not vote, although it had no time to report its progress', async () => {
+  const cluster = await Cluster.start();
+  await cluster.run(3000);
+  const { master, others } = cluster;
+  const [node = ''] = others;
+  const putBack = cluster.copyDisk(node);
+  // Only its `accept` shows what it has promised.
+  cluster.isLost = ({ message }) => message.type === 'progress' || message.type === 'ask';
+  cluster.kill(master);
+  await write(cluster, node, 1);
+  cluster.kill(node);
+  putBack();
+  await cluster.startNode(node);
+  await cluster.run(1000);
+  assert.match(problems(cluster, node), oldCopy);
+});
+
 test('a node reopens its store only once if several groups find out together that it is an old copy', async () => {
   const groups = ['main', 'one', 'two'];
   const cluster = await Cluster.start({ groups });

@@ -21,6 +21,7 @@ test('a node of another cluster is disconnected as soon as it reports its cluste
       type: 'progress',
       gid,
       lastChosen: 7,
+      storedThrough: 7,
       state: null,
       room: 5,
       missingBytes: 0,
@@ -47,7 +48,7 @@ test('a node that replays the log from before a restore does not mistake its pee
   applier.learn({ instance: 0, ballot: { round: 1, node: 'a' }, checksum: checksumOf(0, 0, value), value });
   assert.equal(group.group.gid, 'before');
   group.up.add('b');
-  const report = { lastChosen: 7, state: null, room: 0, missingBytes: 0, stateBytesMax: 1 } as const;
+  const report = { lastChosen: 7, storedThrough: 7, state: null, room: 0, missingBytes: 0, stateBytesMax: 1 } as const;
   progress.heard({ id: 'b', store: 'b' }, { type: 'progress', gid: 'after', ...report });
   assert.ok(group.up.has('b'));
   group.sent.length = 0;

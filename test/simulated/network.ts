@@ -1,7 +1,7 @@
 // The network: one link for each pair of nodes. A broken link is noticed late and replaced by a new one. Within a link, frames keep
 // their order and arrive once at most, as the Transport port promises. A wild network reorders and duplicates messages of the core,
 // because Paxos must tolerate that.
-import type { GroupId, NodeId } from '../../src/core/ids.js';
+import type { GroupId, NodeId, StoreId } from '../../src/core/ids.js';
 import type { Random } from '../../src/core/random.js';
 import { isEngineMessage, type PeerMessage } from '../../src/engine/messages.js';
 import type { PeerHello } from '../../src/engine/ports.js';
@@ -30,7 +30,7 @@ interface Direction {
   dropsAll: boolean;
   lastArrival: number;
   /** The newest frames of this link, which may arrive again on the next one. */
-  recent: Frame[];
+  recent: { readonly store: StoreId; readonly frame: Frame }[];
 }
 
 interface Pair {
@@ -143,7 +143,7 @@ export class SimNetwork {
     }
     // These rely on links that carry nothing over from an earlier link. Paxos does not.
     if (this.#plan.echoes && !wired.some(({ message }) => ['bootstrap-empty', 'stopping'].includes(message.type))) {
-      direction.recent.push(wired);
+      direction.recent.push({ store: transport.self.store, frame: wired });
       if (direction.recent.length > ECHOES) direction.recent.shift();
     }
     const { loss, spikes, wild } = this.#plan;
@@ -258,7 +258,9 @@ export class SimNetwork {
       const echoes = direction.recent;
       direction.recent = [];
       if (this.isRepaired) continue;
-      for (const frame of echoes) {
+      for (const { store, frame } of echoes) {
+        // The new link vouches for its sender's store, so a frame from a former store would be forged, and not just late.
+        if (store !== peer.self.store) continue;
         direction.lastArrival += this.#delay();
         // A refusal with outcome none relies on it that the forward does not reach the next process.
         const echo = frame.filter(({ message }) => {

@@ -4,6 +4,7 @@ import { isEngineMessage, isNodeMessage, type PeerMessage } from '../../../src/e
 import type { Frame } from '../../simulated/transport.js';
 import type { VirtualTime } from '../../simulated/virtual-time.js';
 import { describe, type RunTrace } from '../trace.js';
+import { demand } from '../violation.js';
 import type { DiskView } from '../world/disk.js';
 import type { GroupChecker } from './log-model.js';
 import type { TransferChecker } from './transfer-checker.js';
@@ -14,6 +15,7 @@ export interface MessageRecorderOptions {
   readonly transfers: TransferChecker;
   readonly checkers: ReadonlyMap<GroupId, GroupChecker>;
   readonly disk: (node: NodeId, group: GroupId) => DiskView | undefined;
+  readonly hasDamagedDisk: (node: NodeId) => boolean;
   /** Set when the simulator makes a machine of this node compute a wrong state. */
   readonly hadWrongState: (node: NodeId) => boolean;
 }
@@ -26,7 +28,7 @@ export class MessageRecorder {
   }
 
   onSend(from: NodeId, to: NodeId, group: GroupId, message: PeerMessage): void {
-    const { time, trace, transfers, checkers, disk, hadWrongState } = this.#options;
+    const { time, trace, transfers, checkers, disk, hasDamagedDisk, hadWrongState } = this.#options;
     trace.add(time.now);
     trace.addText(message.type);
     if ('instance' in message) trace.add(message.instance);
@@ -41,6 +43,11 @@ export class MessageRecorder {
       checker?.onStateSum(from, message.state.instance, message.state.sum);
     }
     const view = disk(from, group);
+    if (message.type === 'progress' && message.storedThrough >= 0 && view !== undefined && !hasDamagedDisk(from)) {
+      demand(view.holds(message.storedThrough), 'durable-before-sent', () => {
+        return `${from} ${group} reports instance ${message.storedThrough} as stored, but it is not on its disk`;
+      });
+    }
     if (!isEngineMessage(message) && !isNodeMessage(message) && view !== undefined)
       checker?.onSend(from, message, view);
   }

@@ -449,13 +449,45 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'an old checksum is judged by the current members',
-    {
-      'sums-have-their-members': instead(
-        'const { mine } = ownSum, { membership } = this.#group.replicated.membership;',
-      ),
-    },
+    { 'sums-need-both-majorities': instead('[newest]') },
     'test/engine/findings-and-failures.test.ts',
     'a node with the right state is not outvoted by an old difference after the members have changed',
+  ),
+  scripted(
+    'an old checksum is judged by its own members alone',
+    { 'sums-need-both-majorities': instead('[membership]') },
+    'test/engine/findings-and-failures.test.ts',
+    'a former sole voter does not overrule the members that have joined since',
+  ),
+  scripted(
+    'a failure to drop checkpoints keeps the store from coming back',
+    { 'failed-drops-are-harmless': [/^/, 'if (except.length > 0) throw error; '] },
+    'test/engine/findings-and-failures.test.ts',
+    'a finding is stored although the checkpoints cannot be listed',
+  ),
+  scripted(
+    'a group that was loaded during an outage runs until it is reloaded',
+    { 'late-groups-are-suspended': never },
+    'test/engine/findings-and-failures.test.ts',
+    'a group that finishes its first load while the store is down takes no checkpoint until it is reloaded',
+  ),
+  scripted(
+    'the position of a master stays where its term began',
+    { 'reports-advance-positions': skip },
+    'test/engine/old-copy.test.ts',
+    'a master with a copy from its current term does not vote',
+  ),
+  scripted(
+    'a busy node reports nothing as stored',
+    { 'flushes-advance-positions': skip },
+    'test/engine/old-copy.test.ts',
+    'a master that is still writing reports what it has stored so far',
+  ),
+  scripted(
+    'the promise of a proposer is not remembered',
+    { 'accepts-prove-promises': instead('false)') },
+    'test/engine/old-copy.test.ts',
+    'a proposer with a copy from before its promise does not vote, although it had no time to report its progress',
   ),
   scripted(
     'an unfinished checkpoint leaves no space for retained writes',
@@ -465,13 +497,13 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a checkpoint that the store names is dropped as unfinished',
-    { 'named-checkpoints-are-finished': instead('true') },
+    { 'named-checkpoints-are-finished': instead('') },
     'test/engine/findings-and-failures.test.ts',
     'making space for a finding keeps a checkpoint whose flush has failed, but reached the disk',
   ),
   scripted(
     'the fallback of a checkpoint is dropped as unfinished',
-    { 'named-fallbacks-are-finished': instead('true') },
+    { 'named-fallbacks-are-finished': instead('undefined') },
     'test/engine/findings-and-failures.test.ts',
     'making space for a finding keeps the fallback of the checkpoint that the store names',
   ),

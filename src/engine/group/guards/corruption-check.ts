@@ -8,6 +8,10 @@
 // - No checksum has a majority.
 // - The two nodes run different versions of a machine.
 // - Replaying the log after a restart gives a different state from the one that this node had when it stopped.
+//
+// The members can change between an instance and the comparison of its checksums, so a checksum needs a majority of both the voters
+// at its instance and the newest ones. Either alone could spread a wrong state: a former minority can become the majority when
+// others leave, and a former sole voter could overrule everyone who has joined since. The next checksum decides such a case.
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { type Membership, quorumOf, votersOf } from '../../../core/membership.js';
 import type { MachineDigest } from '../../../state/snapshot/state-snapshots.js';
@@ -37,10 +41,7 @@ interface Stopped {
 /** One of this node's checksums. */
 interface OwnSum {
   readonly mine: StateSum;
-  /**
-   * The members at its instance, whose majority decides. If the current members did, a former minority with a wrong checksum could
-   * become the majority when others leave.
-   */
+  /** The members at its instance. */
   readonly membership: Membership;
 }
 
@@ -164,11 +165,13 @@ export class CorruptionCheck {
       else this.#compareVersions(peer, mine, theirs);
     }
     const others = [...reported].filter(([, { sum }]) => sum !== mine.sum);
-    const votersWith = ({ sum }: StateSum): readonly NodeId[] => {
+    const votersWith = ({ sum }: StateSum, members: Membership): readonly NodeId[] => {
       const sumOf = (id: NodeId) => (id === this.#group.self ? mine : reported.get(id))?.sum;
-      return votersOf(membership).flatMap(({ id }) => (sumOf(id) === sum ? [id] : []));
+      return votersOf(members).flatMap(({ id }) => (sumOf(id) === sum ? [id] : []));
     };
-    const hasMajority = (state: StateSum) => votersWith(state).length >= quorumOf(membership);
+    const { newest } = this.#group.tracker;
+    const hasMajority = (state: StateSum) =>
+      [membership, newest].every((members) => votersWith(state, members).length >= quorumOf(members));
     const other = others.find(([, state]) => hasMajority(state));
     const [peer, theirs] = other ?? others[0] ?? [];
     if (peer === undefined || theirs === undefined) return;
@@ -186,7 +189,7 @@ export class CorruptionCheck {
       });
     }
     if (majority !== 'theirs' || !this.#health.isRunning) return;
-    this.#startRepair({ version: instance, machines, ...sums, peers: votersWith(theirs) });
+    this.#startRepair({ version: instance, machines, ...sums, peers: votersWith(theirs, newest) });
   }
 
   /**

@@ -5,6 +5,9 @@
 // peer, and the store's latest opening, which is the start of a process on it. When two nodes connect, each tells the other what
 // it remembers about it. A node whose store has less than that stops voting until it's readmitted.
 //
+// Votes alone wouldn't be enough to follow a peer's position, because they're only sent to the proposer, and the proposer sends its
+// own to no one. So each node also says in its progress reports how much it has stored (`storedThrough`).
+//
 // The opening helps when the peer was away for the last votes. It has an epoch, which counts how often the store was opened. But
 // a copy that is started often enough reaches the same epoch, so each epoch is paired with the origin, the id of the process:
 //
@@ -27,6 +30,8 @@
 //    operator who has lost a disk might try an empty store first, and then a snapshot.
 // 6. Once a report has revealed a copy, the group has no replica until its store has recorded that, even if the store fails in
 //    between (loop/flusher.ts). Otherwise it could vote again, or report its origin and erase the evidence.
+// 7. A position only includes what's on the peer's disk, and is only compared with the store that it names. Otherwise an ordinary
+//    crash, or a late message, would cost a healthy node its vote.
 import { type Ballot, compareBallots, maxBallot, NO_BALLOT } from '../../../core/ballot.js';
 import type { InstanceId, NodeId, StoreId } from '../../../core/ids.js';
 import { memberOf } from '../../../core/membership.js';
@@ -48,7 +53,6 @@ const SAVE_MS = 1000;
 export const OPENINGS_KEPT = 50;
 
 interface KnownPeer extends Position {
-  readonly store: StoreId;
   /** The peer's limit for the size of the state. It's stored, because it also applies while the peer is down. */
   readonly stateBytesMax: number;
 }
@@ -74,6 +78,8 @@ export class PeerPositions {
   readonly #reported = new Set<NodeId>();
   /** The last instance in the store when it was opened. */
   #loadedThrough: InstanceId = -1;
+  /** The last closed instance that a flush has stored since then, or -1. */
+  #flushedThrough: InstanceId = -1;
   /** The origins of the processes that have opened this store, by epoch. */
   #origins: Readonly<Record<number, string>> = {};
   /** Whether this process's origin is in the store. */
@@ -90,6 +96,7 @@ export class PeerPositions {
    */
   loaded(json: string | undefined, through: InstanceId): void {
     this.#loadedThrough = through;
+    this.#flushedThrough = -1;
     const saved: Partial<Saved> = json === undefined ? {} : JSON.parse(json);
     const { peers = {}, displaced = {}, origins = {}, reports = [] } = saved;
     const { epoch, origin } = this.#group;
@@ -133,6 +140,8 @@ export class PeerPositions {
     const { epoch, known, hasLostVotes, ask, stateBytesMax, machines, reports } = report;
     // The peer is asked again after the replay.
     if (!this.#hasReplayed) return;
+    // The report was meant for a former store of this node.
+    if (known !== null && known.store !== this.#group.tracker.storeId) return;
     const isFirst = !this.#reported.has(from.id);
     this.#reported.add(from.id);
     this.#group.tracker.reportedLostVotes(from.id, hasLostVotes);
@@ -191,17 +200,36 @@ export class PeerPositions {
     if (this.#awaited.size > 0) this.#scheduleTick();
   }
 
-  /** Advances the sender's position. A node only sends these messages when what they say is on its disk. */
-  heard(from: NodeId, message: Message): void {
+  /** Called when all entries up to `through` are on disk. */
+  durable(through: InstanceId): void {
+    this.#flushedThrough = through;
+  }
+
+  /** See Progress. A proposer can close an instance with the votes of others, before its own is on disk. */
+  get storedThrough(): InstanceId {
+    const { replica, isWriting } = this.#group.loop;
+    return replica === null || isWriting ? this.#flushedThrough : replica.open - 1;
+  }
+
+  /** Advances a peer's position to the instance in its progress report. */
+  peerHasStored(from: PeerHello, through: InstanceId): void {
+    this.#advance(from, NO_BALLOT, through);
+  }
+
+  /**
+   * Advances the sender's position by as much as the message proves to be on its disk. An `accept` leaves before its sender has
+   * stored the vote, so it only proves the promise.
+   */
+  heard(from: PeerHello, message: Message): void {
     if (message.type === 'accepted') this.#advance(from, message.ballot, message.instance);
-    else if (message.type === 'promised') this.#advance(from, message.ballot, -1);
+    else if (message.type === 'promised' || message.type === 'accept') this.#advance(from, message.ballot, -1);
     else if (message.type === 'ask') this.#advance(from, NO_BALLOT, message.open - 1);
   }
 
-  #advance(from: NodeId, promised: Ballot, through: InstanceId): void {
-    const peer = this.#peers.get(from);
+  #advance({ id, store }: PeerHello, promised: Ballot, through: InstanceId): void {
+    const peer = this.#peers.get(id);
     // An `ask` can arrive before the sender's report. If the sender has another store now, this is the former store's position.
-    if (peer === undefined || peer.store !== this.#group.tracker.storeOf(from)) return;
+    if (peer === undefined || peer.store !== store) return;
     if (through <= peer.through && compareBallots(promised, peer.promised) <= 0) return;
     peer.promised = maxBallot(peer.promised, promised);
     peer.through = Math.max(peer.through, through);

@@ -1,6 +1,6 @@
 // While the log grows, a node sends its peers a `progress` message about once per second, with the end of its log, its gid, a
 // checksum of its state, and how much space it has. That reveals members that lag, belong to another cluster, have a different
-// state, or are full.
+// state, or are full. The message also says how much of the log is on disk, which peer-positions.ts remembers.
 import type { Millis } from '../../../core/ids.js';
 import { sharedMoment } from '../../loop/deadlines.js';
 import { SPACE_LEVEL, type SpaceLevel } from '../../loop/store-capacity.js';
@@ -8,6 +8,7 @@ import type { Progress } from '../../messages.js';
 import type { PeerHello } from '../../ports.js';
 import type { GroupComponents } from '../group-components.js';
 import type { CorruptionCheck } from './corruption-check.js';
+import type { PeerPositions } from './peer-positions.js';
 
 /** What this component uses. */
 type Uses = Pick<
@@ -24,11 +25,13 @@ const REPORT_MS = 500;
 export class ProgressReports {
   readonly #group: Uses;
   readonly #corruptionCheck: CorruptionCheck;
+  readonly #positions: PeerPositions;
   #reportedLevel: SpaceLevel = SPACE_LEVEL.all;
 
-  constructor(group: Uses, corruptionCheck: CorruptionCheck) {
+  constructor(group: Uses, corruptionCheck: CorruptionCheck, positions: PeerPositions) {
     this.#group = group;
     this.#corruptionCheck = corruptionCheck;
+    this.#positions = positions;
   }
 
   /** Schedules a report. Called when an instance was chosen, or something else in the report has changed. */
@@ -57,13 +60,25 @@ export class ProgressReports {
     // commit would trigger a report.
     if (room < SPACE_LEVEL.all) this.advanced(now);
     const { lastChosen } = this.#group.logCache;
+    const { storedThrough } = this.#positions;
     const stateBytesMax = this.#group.memory.reportedMax;
     const missingBytes = this.#group.tracker.missingBytesAt(this.#group.self);
-    const report: Progress = { type: 'progress', gid, lastChosen, state, room, missingBytes, stateBytesMax };
+    const report: Progress = {
+      type: 'progress',
+      gid,
+      lastChosen,
+      storedThrough,
+      state,
+      room,
+      missingBytes,
+      stateBytesMax,
+    };
     for (const { id } of current.members) if (id !== this.#group.self) this.#group.loop.send(id, report);
   }
 
-  heard({ id, store }: PeerHello, { gid, lastChosen, state, room, missingBytes, stateBytesMax }: Progress): void {
+  heard(from: PeerHello, report: Progress): void {
+    const { id, store } = from;
+    const { gid, lastChosen, storedThrough, state, room, missingBytes, stateBytesMax } = report;
     const own = this.#gid;
     if (gid !== null && own !== null && gid !== own) {
       // The handshake could not detect this, because one of the two clusters did not exist yet.
@@ -72,6 +87,7 @@ export class ProgressReports {
       return;
     }
     this.#group.tracker.progress(id, lastChosen);
+    this.#positions.peerHasStored(from, storedThrough);
     this.#group.admission.heard(id, room);
     this.#group.tracker.lacks(id, missingBytes);
     this.#group.memory.heard(id, stateBytesMax);
