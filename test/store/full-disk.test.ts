@@ -36,6 +36,18 @@ async function isWhole(store: LogStore, next: number): Promise<void> {
   assert.equal((await store.read('main', 0, next, Number.MAX_SAFE_INTEGER)).length, next);
 }
 
+test('a checkpoint that finds the disk full continues in the space of the reserve', async () => {
+  const disk = Object.assign(new LossyDisk(() => 0), { capacity: 16 * MEGABYTE });
+  const store = storeOn(disk);
+  await store.open();
+  await commitSome(store, 20);
+  disk.foreignBytes = (await disk.space()).free - 1000;
+  const block = Buffer.alloc(100_000, 1);
+  await store.putBlock('main', 'c1', 0, block);
+  assert.deepEqual(Buffer.from((await store.readBlock('main', 'c1', 0)) ?? []), block);
+  await store.close();
+});
+
 test('a store opens on a disk that others have filled, and never advises abandoning it', async () => {
   const disk = new LossyDisk(() => 0);
   disk.capacity = 16 * MEGABYTE;

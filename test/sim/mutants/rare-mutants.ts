@@ -460,6 +460,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a former sole voter does not overrule the members that have joined since',
   ),
   scripted(
+    'the reserve is released for a later checkpoint, and the log can take its space first',
+    { 'checkpoints-use-the-reserve': after('throw error;') },
+    'test/store/full-disk.test.ts',
+    'a checkpoint that finds the disk full continues in the space of the reserve',
+  ),
+  scripted(
     'a failure to drop checkpoints keeps the store from coming back',
     { 'failed-drops-are-harmless': [/^/, 'if (except.length > 0) throw error; '] },
     'test/engine/findings-and-failures.test.ts',
