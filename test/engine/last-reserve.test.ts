@@ -110,6 +110,25 @@ test('a voter at its last reserve stays behind while the others have space', asy
   await cluster.until('it has caught up', () => cluster.group(full).log.applied > before + 200);
 });
 
+test('a voter keeps the space for its next checkpoint while the others can store large values', async () => {
+  const cluster = await start();
+  const [full = ''] = cluster.others;
+  const put = (key: string, bytes: number) =>
+    send(cluster, cluster.master, 'kv', { op: 'put', key, value: 'x'.repeat(bytes) });
+  for (let key = 0; key < 20; key++) await put(`k${key}`, 50_000);
+  await cluster.result(cluster.group(full).checkpoints.take());
+  // That's far above the low-water mark, but only just enough for another checkpoint.
+  cluster.setSpace(full, { total: FULL.total, free: 1_200_000 });
+  await cluster.run(1000);
+  const { log } = cluster.group(full);
+  const small = await put('small', 100);
+  const large = await put('large', 50_000);
+  await cluster.run(1000);
+  assert.equal(log.applied, small.instanceId);
+  cluster.setSpace(full, EMPTY);
+  await cluster.until('it has caught up', () => log.applied >= large.instanceId);
+});
+
 test('a node with space stops when a majority is at its last reserve, and continues when that has space', async () => {
   const cluster = await start();
   const { master, others } = cluster;

@@ -50,7 +50,6 @@ describe('the mesh plugin', () => {
       url: '',
       secrets: [],
       gid: () => null,
-      capabilities: CAPABILITIES,
       build: { version: '0.1.0', oldest: 1, newest: 1 },
       protocol: () => 1,
       frameBytesMax: FRAME_BYTES_MAX,
@@ -63,7 +62,7 @@ describe('the mesh plugin', () => {
     await app.register(websocket);
     await app.register(meshPlugin, { mesh, hasSecret: false });
     const heard = new Recorder();
-    mesh.listen(heard);
+    mesh.listen(heard, { id, store: `store-of-${id}`, capabilities: CAPABILITIES });
     const url = await app.listen({ host: '127.0.0.1', port: 0 });
     const node = { app, mesh, heard, events, url };
     served.push(node);

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket, WebSocketServer } from 'ws';
-import type { TraceEvent } from '../../src/engine/ports.js';
+import type { TraceEvent, TransportListener } from '../../src/engine/ports.js';
 import { FrameDecoder, FrameEncoder, type FrameEntry } from '../../src/net/codec/frame.js';
 import { Handshake, type HandshakeSelf, type Session, stretchSecret } from '../../src/net/handshake.js';
 import { BUFFER_BYTES } from '../../src/net/limits.js';
@@ -45,7 +45,6 @@ export class MeshNode {
       url: '',
       secrets: [],
       gid: () => null,
-      capabilities: CAPABILITIES,
       build: { version: '0.1.0', oldest: 1, newest: 1 },
       protocol: () => 1,
       frameBytesMax: FRAME_BYTES_MAX,
@@ -70,8 +69,8 @@ export class MeshNode {
     return { id: this.#id, url: `http://127.0.0.1:${this.port}` };
   }
 
-  listen(): this {
-    this.transport.listen(this.heard);
+  listen(capabilities = CAPABILITIES, listener: TransportListener = this.heard): this {
+    this.transport.listen(listener, { id: this.#id, store: this.store, capabilities });
     return this;
   }
 

@@ -374,8 +374,9 @@ describe('the mesh', () => {
   });
 
   test('different limits of values are logged when a peer connects', async () => {
-    const a = await start('a', { capabilities: { valueBytesMax: 20 } });
-    const b = await start('b', { capabilities: { valueBytesMax: 1 } });
+    const a = (await MeshNode.start('a')).listen({ valueBytesMax: 20 });
+    const b = (await MeshNode.start('b')).listen({ valueBytesMax: 1 });
+    nodes.push(a, b);
     introduce(a, b);
     await linked(a, b);
     const detail = a.events.find(({ name }) => name === 'value-limits-differ')?.fields['detail'];
@@ -400,7 +401,7 @@ describe('the mesh', () => {
     nodes.push(b);
     const got: number[] = [];
     const broken = new InvariantBroken('of-this-test', 'at 2');
-    b.transport.listen({
+    b.listen(undefined, {
       connected: () => undefined,
       disconnected: () => undefined,
       received: (_from, _group, message) => {

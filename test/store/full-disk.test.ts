@@ -36,16 +36,47 @@ async function isWhole(store: LogStore, next: number): Promise<void> {
   assert.equal((await store.read('main', 0, next, Number.MAX_SAFE_INTEGER)).length, next);
 }
 
-test('a checkpoint that finds the disk full continues in the space of the reserve', async () => {
+/** Returns an open store with 21 records, on a disk that another program has filled. A start writes the last record again. */
+async function filledByOthers(lastRecordBytes = 1000): Promise<{ disk: LossyDisk; store: SegmentStore }> {
   const disk = Object.assign(new LossyDisk(() => 0), { capacity: 16 * MEGABYTE });
   const store = storeOn(disk);
   await store.open();
   await commitSome(store, 20);
+  await store.commit(one('main', record(20, 'x'.repeat(lastRecordBytes))));
   disk.foreignBytes = (await disk.space()).free - 1000;
+  return { disk, store };
+}
+
+test('a checkpoint that finds the disk full continues in the space of the reserve', async () => {
+  const { store } = await filledByOthers();
   const block = Buffer.alloc(100_000, 1);
   await store.putBlock('main', 'c1', 0, block);
   assert.deepEqual(Buffer.from((await store.readBlock('main', 'c1', 0)) ?? []), block);
   await store.close();
+});
+
+test('blocks that wait for space do not bring back a dropped checkpoint', async () => {
+  const { store } = await filledByOthers();
+  const blocks = [0, 1, 2].map((index) => store.putBlock('main', 'c1', index, Buffer.alloc(100_000)));
+  await store.dropCheckpoint('main', 'c1');
+  await Promise.all(blocks);
+  assert.deepEqual(await store.checkpoints('main'), []);
+  await store.close();
+});
+
+test('a store starts although it was killed while a checkpoint filled the space of the reserve', async () => {
+  const { disk, store } = await filledByOthers(100_000);
+  // Ever smaller blocks leave no space at all.
+  for (let [index, bytes] = [0, 100_000]; bytes > 1; index++) {
+    await store.putBlock('main', `c${index}`, 0, Buffer.alloc(bytes)).catch(() => {
+      bytes = Math.floor(bytes / 10);
+    });
+  }
+  disk.stop();
+  const next = storeOn(disk.restarted('killed'));
+  await next.open();
+  await isWhole(next, 21);
+  await next.close();
 });
 
 test('a store opens on a disk that others have filled, and never advises abandoning it', async () => {

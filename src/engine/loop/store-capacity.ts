@@ -221,6 +221,11 @@ export class StoreCapacity {
     return this.free > 2 * bytes;
   }
 
+  /** Like `hasRoomFor`, but may use the reserve, as long as the next checkpoints still fit. */
+  leavesCheckpointSpace(bytes: number): boolean {
+    return this.free + reservedOf(this.#store.space.total) > 2 * bytes;
+  }
+
   /** Returns the level that the store would have after `bytes` more are written. */
   levelAfter(bytes: number): SpaceLevel {
     if (this.hasRoomFor(bytes)) return SPACE_LEVEL.all;

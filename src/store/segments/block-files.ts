@@ -4,17 +4,15 @@ import type { GroupId } from '../../core/ids.js';
 import { BLOCK_BYTES, CHECKPOINT_NAME } from '../../engine/log-store.js';
 import { decodeBlock, ENCODED_BYTES_MAX, encodeBlock } from './block.js';
 import { type Disk, isMissing, withFile } from './disk.js';
-import { Mutex } from './mutex.js';
 
 const PAGE_BYTES = 4096;
 const SLOT_BYTES = BLOCK_BYTES + PAGE_BYTES;
 /** A string in Redis cannot have more than 512 MB, and a long one grows slowly. */
 const BLOCKS_PER_FILE = 64;
 
+/** The caller must run one `put` or `drop` at a time. */
 export class BlockFiles {
   readonly #disk: Disk;
-  /** Writes are sequential, so that they do not delay the log. */
-  readonly #mutex = new Mutex();
 
   constructor(disk: Disk) {
     this.#disk = disk;
@@ -23,7 +21,7 @@ export class BlockFiles {
   put(group: GroupId, name: string, index: number, bytes: Uint8Array): Promise<void> {
     const block = encodeBlock({ group, name, index }, bytes);
     const { path, position } = slotOf(group, name, index);
-    return this.#mutex.run(() => withFile(this.#disk, path, 'write', (file) => file.write(block, position)));
+    return withFile(this.#disk, path, 'write', (file) => file.write(block, position));
   }
 
   async read(group: GroupId, name: string, index: number): Promise<Uint8Array | null> {
@@ -42,16 +40,9 @@ export class BlockFiles {
     return [...new Set(files.map(nameOf))].filter((name) => CHECKPOINT_NAME.test(name));
   }
 
-  drop(group: GroupId, name: string): Promise<void> {
-    return this.#mutex.run(async () => {
-      const files = (await this.#disk.list(directoryOf(group))).filter((file) => nameOf(file) === name);
-      for (const file of files) await this.#disk.remove(`${directoryOf(group)}/${file}`);
-    });
-  }
-
-  /** Resolves when no write is running. */
-  get idle(): Promise<void> {
-    return this.#mutex.idle;
+  async drop(group: GroupId, name: string): Promise<void> {
+    const files = (await this.#disk.list(directoryOf(group))).filter((file) => nameOf(file) === name);
+    for (const file of files) await this.#disk.remove(`${directoryOf(group)}/${file}`);
   }
 }
 

@@ -4,7 +4,7 @@
 //
 //   reserve          zeros, at most 32 MB. Deleted when an opening or a checkpoint fails for lack of space, or at a quota.
 //   inodes/          empty files, for a disk that runs out of inodes. Deleted together with `reserve`.
-//   start-reserve    written before a checkpoint at a quota, and only deleted for an opening.
+//   start-reserve    written before a checkpoint while `reserve` is missing, and only deleted for an opening.
 //   reserve-margin   exists only during a probe.
 //
 // While `reserve` is smaller than its target, the missing part doesn't count as free. So the space that its deletion has freed is
@@ -24,9 +24,14 @@ const INODES = 'inodes';
 const INODE_COUNT = 16;
 /** Written and deleted again, to prove that there is more space than the reserve needs. */
 const MARGIN = `${PATH}-margin`;
-/** At a quota, a checkpoint may fill the disk. This file keeps the space for the next start, which deletes that checkpoint. */
+/**
+ * Once the reserve is deleted, a checkpoint may take all of its space. This file keeps enough for the next start, which deletes
+ * that checkpoint.
+ */
 const START_RESERVE = 'start-reserve';
-const START_BYTES = 1024 * 1024;
+const START_BYTES_MAX = 1024 * 1024;
+/** On a small disk, `start-reserve` only takes this share of the reserve's space, and leaves the rest to the checkpoint. */
+const START_SHARE = 1 / 4;
 /** The reserve of a small or nearly full disk, as a share of the disk. Also the margin of a probe, as a share of the store. */
 const SHARE = 1 / 10;
 /** Large enough for the last flush, which every start writes again. */
@@ -132,14 +137,17 @@ export class Reserve {
   /** Called before each block of a checkpoint is written. When it resolves, no probe is using the space. */
   async makeRoom(): Promise<void> {
     this.#isCheckpointing = true;
-    if (!this.#quota.isReached) return;
+    const bytes = Math.min(Math.floor(this.#targetBytes * START_SHARE), START_BYTES_MAX);
+    // A reserve that is still growing is about to be large enough.
+    const isMissing = this.#quota.isReached || (this.#bytes < bytes && !this.#mayGrow);
+    if (!isMissing || !this.#disk.traits.refusesWhenFull) return;
     // If even `start-reserve` doesn't fit, try the checkpoint anyway, because the log can't be trimmed without one.
-    await this.#mutex.run(() => this.#keepForStart()).catch(() => undefined);
+    await this.#mutex.run(() => this.#keepForStart(bytes)).catch(() => undefined);
   }
 
-  async #keepForStart(): Promise<void> {
-    if ((await this.#disk.size(START_RESERVE).catch(() => 0)) === START_BYTES) return;
-    await withFile(this.#disk, START_RESERVE, 'write', (file) => file.write(Buffer.alloc(START_BYTES), 0));
+  async #keepForStart(bytes: number): Promise<void> {
+    if ((await this.#disk.size(START_RESERVE).catch(() => 0)) >= bytes) return;
+    await withFile(this.#disk, START_RESERVE, 'write', (file) => file.write(Buffer.alloc(bytes), 0));
   }
 
   /** Like `release`, but also deletes `start-reserve`. Only for an opening that has failed. */

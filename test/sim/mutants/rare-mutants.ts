@@ -466,6 +466,34 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a checkpoint that finds the disk full continues in the space of the reserve',
   ),
   scripted(
+    'a checkpoint is dropped before its waiting blocks are written',
+    { 'drops-wait-for-blocks': instead('await this.#blocks.drop(group, name);') },
+    'test/store/full-disk.test.ts',
+    'blocks that wait for space do not bring back a dropped checkpoint',
+  ),
+  scripted(
+    'a checkpoint takes all the space of the reserve',
+    { 'checkpoints-leave-space-to-start': instead('false') },
+    'test/store/full-disk.test.ts',
+    'a store starts although it was killed while a checkpoint filled the space of the reserve',
+  ),
+  scripted(
+    'a voter fills the space of its next checkpoint with values that the others can store',
+    { 'voters-keep-checkpoint-space': instead('true') },
+    'test/engine/last-reserve.test.ts',
+    'a voter keeps the space for its next checkpoint while the others can store large values',
+  ),
+  scripted(
+    'the handshake leaves out how much log suits a store',
+    {
+      'handshakes-have-capabilities': instead(
+        'this.#self = { ...this.#self, capabilities: { valueBytesMax: capabilities.valueBytesMax } };',
+      ),
+    },
+    'test/cluster/small-disk.test.ts',
+    'the default keepBytes suits the founder with the smallest disk',
+  ),
+  scripted(
     'a failure to drop checkpoints keeps the store from coming back',
     { 'failed-drops-are-harmless': [/^/, 'if (except.length > 0) throw error; '] },
     'test/engine/findings-and-failures.test.ts',
