@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxmeshError } from '../../src/engine/errors.js';
 import { Cluster } from '../sim/cluster.js';
+import { componentsOf } from '../sim/components.js';
 
 /** A portion of its last reserve is 16 KB. */
 const FULL = { total: 4 * 1024 * 1024, free: 0 };
@@ -110,23 +111,17 @@ test('a voter at its last reserve stays behind while the others have space', asy
   await cluster.until('it has caught up', () => cluster.group(full).log.applied > before + 200);
 });
 
-test('a voter keeps the space for its next checkpoint while the others can store large values', async () => {
-  const cluster = await start();
+test('a voter trims its log before large values take the space of its next checkpoint', async () => {
+  const cluster = await Cluster.start();
   const [full = ''] = cluster.others;
-  const put = (key: string, bytes: number) =>
-    send(cluster, cluster.master, 'kv', { op: 'put', key, value: 'x'.repeat(bytes) });
-  for (let key = 0; key < 20; key++) await put(`k${key}`, 50_000);
-  await cluster.result(cluster.group(full).checkpoints.take());
-  // That's far above the low-water mark, but only just enough for another checkpoint.
+  const put = (key: string) => send(cluster, cluster.master, 'kv', { op: 'put', key, value: 'x'.repeat(50_000) });
+  for (let key = 0; key < 20; key++) await put(`k${key}`);
+  await cluster.run(1000);
+  // That's far above the low-water mark, but only just enough for a checkpoint.
   cluster.setSpace(full, { total: FULL.total, free: 1_200_000 });
-  await cluster.run(1000);
-  const { log } = cluster.group(full);
-  const small = await put('small', 100);
-  const large = await put('large', 50_000);
-  await cluster.run(1000);
-  assert.equal(log.applied, small.instanceId);
-  cluster.setSpace(full, EMPTY);
-  await cluster.until('it has caught up', () => log.applied >= large.instanceId);
+  const { instanceId } = await put('large');
+  await cluster.until('it has the value', () => cluster.group(full).log.applied >= instanceId);
+  assert.ok(componentsOf(cluster.node(full).main).logCache.logStart > 0);
 });
 
 test('a node with space stops when a majority is at its last reserve, and continues when that has space', async () => {

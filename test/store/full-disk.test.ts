@@ -79,6 +79,15 @@ test('a store starts although it was killed while a checkpoint filled the space 
   await next.close();
 });
 
+test('the space that is kept for a start leaves most of what is left to a checkpoint', async () => {
+  const { disk, store } = await filledByOthers(100_000);
+  await store.open();
+  assert.ok(!(await disk.list('')).includes('reserve'), 'the start has used the reserve');
+  disk.foreignBytes += (await disk.space()).free - 450_000;
+  await store.putBlock('main', 'c1', 0, Buffer.alloc(250_000));
+  await store.close();
+});
+
 test('a store opens on a disk that others have filled, and never advises abandoning it', async () => {
   const disk = new LossyDisk(() => 0);
   disk.capacity = 16 * MEGABYTE;

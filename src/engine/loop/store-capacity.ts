@@ -36,6 +36,8 @@ const NAMED_GROUPS_MAX = 3;
 const RECLAIM_MS = 1000;
 /** The logs of all groups are measured at most this often. */
 const MEASURED_MS = 100;
+/** See `waitsForTrim`. That's long enough for the pause between two checkpoints of a full store, the checkpoint, and the trim. */
+const TRIM_WAIT_MS = 15_000;
 
 /** The low-water mark, as a share of the reserve. With less free space, writes count against the last reserve. */
 const LOW_WATER_SHARE = 3 / 4;
@@ -113,6 +115,8 @@ export class StoreCapacity {
    * proposer only waits for its own trims, and not for this node's.
    */
   #overdrawnBytes = 0;
+  /** When `waitsForTrim` gives up. Null until it's needed, and again after an entry that leaves the store with free space. */
+  #waitsForTrimUntil: Millis | null = null;
   #lastMeasured: Measured | null = null;
   #reclaimTimer: Timer | null = null;
 
@@ -221,9 +225,23 @@ export class StoreCapacity {
     return this.free > 2 * bytes;
   }
 
-  /** Like `hasRoomFor`, but may use the reserve, as long as the next checkpoints still fit. */
-  leavesCheckpointSpace(bytes: number): boolean {
-    return this.free + reservedOf(this.#store.space.total) > 2 * bytes;
+  /**
+   * Returns whether a full store should wait for a trim before it takes this many more bytes, because they would use the space of
+   * the next checkpoints. A node that catches up can receive entries faster than it trims them, and once its checkpoint doesn't
+   * fit, it can never trim again.
+   *
+   * It only waits if the logs have something to trim, and at most TRIM_WAIT_MS. If the state or kept values fill the store,
+   * waiting would just keep the node from voting, and from reaching the commands that free space.
+   */
+  waitsForTrim(bytes: number): boolean {
+    const { free } = this;
+    const reserved = reservedOf(this.#store.space.total);
+    if (free > 0 || free + reserved > 2 * bytes) return false;
+    const { logBytes, keptBytes } = this.#measured;
+    if (logBytes - keptBytes <= reserved) return false;
+    const now = this.#clock.now();
+    this.#waitsForTrimUntil ??= now + TRIM_WAIT_MS;
+    return now < this.#waitsForTrimUntil;
   }
 
   /** Returns the level that the store would have after `bytes` more are written. */
@@ -277,6 +295,7 @@ export class StoreCapacity {
    */
   wrote(valueBytes: number, isMove = false): void {
     this.#repayMoves();
+    if (this.#waitsForTrimUntil !== null && this.free > 0) this.#waitsForTrimUntil = null;
     if (this.#aboveLowWater > 0) {
       this.#spentBytes = 0;
       return;

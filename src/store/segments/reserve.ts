@@ -30,7 +30,7 @@ const MARGIN = `${PATH}-margin`;
  */
 const START_RESERVE = 'start-reserve';
 const START_BYTES_MAX = 1024 * 1024;
-/** On a small disk, `start-reserve` only takes this share of the reserve's space, and leaves the rest to the checkpoint. */
+/** When there's little space, `start-reserve` only takes this share of it, and leaves the rest to the checkpoint. */
 const START_SHARE = 1 / 4;
 /** The reserve of a small or nearly full disk, as a share of the disk. Also the margin of a probe, as a share of the store. */
 const SHARE = 1 / 10;
@@ -145,8 +145,14 @@ export class Reserve {
     await this.#mutex.run(() => this.#keepForStart(bytes)).catch(() => undefined);
   }
 
-  async #keepForStart(bytes: number): Promise<void> {
-    if ((await this.#disk.size(START_RESERVE).catch(() => 0)) >= bytes) return;
+  async #keepForStart(bytesMax: number): Promise<void> {
+    const keptBytes = await this.#disk.size(START_RESERVE).catch(() => 0);
+    if (keptBytes >= bytesMax) return;
+    // Another program may have taken most of what the reserve freed. At a quota, there's no way to measure what's left.
+    await this.#space.changed();
+    const availableBytes = this.#quota.isReached ? Number.POSITIVE_INFINITY : keptBytes + this.#space.now.free;
+    const bytes = Math.min(bytesMax, Math.floor(availableBytes * START_SHARE));
+    if (keptBytes >= bytes) return;
     await withFile(this.#disk, START_RESERVE, 'write', (file) => file.write(Buffer.alloc(bytes), 0));
   }
 

@@ -481,7 +481,31 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a voter fills the space of its next checkpoint with values that the others can store',
     { 'voters-keep-checkpoint-space': instead('true') },
     'test/engine/last-reserve.test.ts',
-    'a voter keeps the space for its next checkpoint while the others can store large values',
+    'a voter trims its log before large values take the space of its next checkpoint',
+  ),
+  scripted(
+    'a voter only waits for a trim once',
+    { 'waits-for-trims-begin-again': never },
+    'test/engine/waiting-for-trims.test.ts',
+    'a store stops waiting for a trim that frees nothing, and only waits again after it has had space',
+  ),
+  scripted(
+    'a voter waits for a trim forever',
+    { 'waits-for-trims-end': instead('true') },
+    'test/engine/waiting-for-trims.test.ts',
+    'a store stops waiting for a trim that frees nothing, and only waits again after it has had space',
+  ),
+  scripted(
+    'a voter waits for a trim of kept values',
+    { 'waits-for-trims-need-a-log': never },
+    'test/engine/waiting-for-trims.test.ts',
+    'a store does not wait for a trim if kept values fill it',
+  ),
+  scripted(
+    'the space that is kept for a start leaves none for a checkpoint',
+    { 'starts-leave-space-for-checkpoints': instead('bytesMax') },
+    'test/store/full-disk.test.ts',
+    'the space that is kept for a start leaves most of what is left to a checkpoint',
   ),
   scripted(
     'the handshake leaves out how much log suits a store',
