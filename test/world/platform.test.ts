@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { test } from 'node:test';
 import { WebSocket, WebSocketServer } from 'ws';
+import { collectGarbage } from '../live-memory.js';
 import { Simulation } from './index.js';
 
 test('ticks and promises of an immediate run before the next immediate', async () => {
@@ -35,6 +36,21 @@ test('node:http, fetch and ws use the sockets that net.connect and Server.listen
     });
     assert.equal(message, 'there and back');
     assert.ok(simulation.network.sockets.size > 0);
+  });
+});
+
+test('a response that nobody reads stays open, whenever the garbage is collected', async () => {
+  await new Simulation(1).run(async () => {
+    let isOpen = true;
+    const server = createServer((_, response) => response.on('close', () => (isOpen = false)).write('unread'));
+    await new Promise<void>((resolve) => server.listen(7001, resolve));
+    await fetch('http://127.0.0.1:7001');
+    // Finalizers only run between two batches of events, so this takes more events than one batch has.
+    for (let events = 0; events < 300; events++) {
+      if (events % 100 === 10) collectGarbage();
+      await new Promise((resolve) => setTimeout(resolve, 1));
+    }
+    assert.ok(isOpen);
   });
 });
 

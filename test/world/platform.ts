@@ -196,6 +196,13 @@ export function install(world: World, network: Network): () => void {
       return realFetch(input, { ...init, dispatcher: agent } as RequestInit);
     },
   });
+  // Node.js cancels an unread response when it's garbage collected, which happens in real time and outside all processes.
+  const { register } = FinalizationRegistry.prototype;
+  replace(FinalizationRegistry.prototype, {
+    register(this: FinalizationRegistry<unknown>, ...args: Parameters<typeof register>) {
+      if (!(args[0] instanceof Response)) register.apply(this, args);
+    },
+  });
 
   isInstalled = true;
   syncBuiltinESMExports();
