@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { WebSocket, WebSocketServer } from 'ws';
 import { collectGarbage } from '../live-memory.js';
 import { Simulation } from './index.js';
+import { EVENTS_IN_A_ROW } from './time.js';
 
 test('ticks and promises of an immediate run before the next immediate', async () => {
   const order: string[] = [];
@@ -39,15 +40,15 @@ test('node:http, fetch and ws use the sockets that net.connect and Server.listen
   });
 });
 
-test('a response that nobody reads stays open, whenever the garbage is collected', async () => {
+test('garbage collection does not cancel an unread response', async () => {
   await new Simulation(1).run(async () => {
     let isOpen = true;
     const server = createServer((_, response) => response.on('close', () => (isOpen = false)).write('unread'));
     await new Promise<void>((resolve) => server.listen(7001, resolve));
     await fetch('http://127.0.0.1:7001');
-    // Finalizers only run between two batches of events, so this takes more events than one batch has.
-    for (let events = 0; events < 300; events++) {
-      if (events % 100 === 10) collectGarbage();
+    // Finalizers only run between two batches of events, so the test lasts for several batches.
+    for (let events = 0; events < 5 * EVENTS_IN_A_ROW; events++) {
+      if (events % EVENTS_IN_A_ROW === 10) collectGarbage();
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
     assert.ok(isOpen);

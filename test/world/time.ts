@@ -122,7 +122,7 @@ export interface ProcessEvent extends SimEvent {
 }
 
 /** Events that Node.js is asked to run in a row. Between two of them it runs all ticks and promises. */
-const EVENTS_IN_A_ROW = 64;
+export const EVENTS_IN_A_ROW = 64;
 /** No scenario lasts that long. It ends those that wait for something that never happens. */
 const VIRTUAL_MS_MAX = 30 * 24 * 3600 * 1000;
 
