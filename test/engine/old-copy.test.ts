@@ -312,8 +312,10 @@ test('a lagging node learns the opening of a new member although the report with
   await cluster.startNode(node);
   await cluster.run(2500);
 
-  // A message that advances a peer's position would also make it ask again, but a quiet group has none.
-  cluster.isLost = ({ to, message }) => to === node && ['ask', 'promised', 'accepted'].includes(message.type);
+  // A message that advances a peer's position would also make it ask again, up to two seconds later, but a quiet group has none.
+  cluster.isLost = ({ to }) => to === node;
+  await cluster.run(2500);
+  cluster.isLost = ({ to, message }) => to === node && !['teach', 'position'].includes(message.type);
   await cluster.until('it has stored the opening', () => positionOf(cluster, node, 'd').opening !== null);
 });
 
