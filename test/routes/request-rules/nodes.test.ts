@@ -5,12 +5,16 @@ import { Cluster } from '../../cluster/cluster.js';
 import { eventually } from '../../cluster/node-process.js';
 import { inWorld } from '../../world/tests.js';
 import { auction } from './auction.js';
-import { call, OPS, type Site } from './site.js';
+import { call, LEASE_MS, OPS, type Site } from './site.js';
 import { checkOwnLimits, testRules } from './suite.js';
 
 const { simulation, test } = inWorld();
 const TIMEOUT_MS = 10_000;
-const ENV = { PAXMESH_TOKENS: `ops:admin:${OPS}`, PAXMESH_TIMEOUT_MS: String(TIMEOUT_MS) };
+const ENV = {
+  PAXMESH_TOKENS: `ops:admin:${OPS}`,
+  PAXMESH_TIMEOUT_MS: String(TIMEOUT_MS),
+  PAXMESH_LEASE_MS: String(LEASE_MS),
+};
 /** Time is simulated here, so this is only what the nodes allow themselves. */
 const slackMs = 420;
 

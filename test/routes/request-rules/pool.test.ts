@@ -6,11 +6,9 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { eventually } from '../../cluster/node-process.js';
 import { TestPool } from '../../cluster/pool.js';
-import { call, OPS, type Site } from './site.js';
+import { call, LEASE_MS, OPS, type Site } from './site.js';
 import { testRules } from './suite.js';
 
-/** After one lease, a master of both groups hands one of them over, which would count as the effect of whichever request is running. */
-const LEASE_MS = 600_000;
 const SETTINGS = {
   PAXMESH_TOKENS: `ops:admin:${OPS}`,
   PAXMESH_TIMEOUT_MS: '60000',
@@ -37,7 +35,6 @@ const site: Site = {
   refusals: { updateMembers: 'forbidden', readmitMember: 'no-change' },
   // These are real processes, so this only tells the deadline of the request from the one in the settings.
   slackMs: 30_000,
-  leaseMs: LEASE_MS,
   loseStore: async () => 'c',
   async freeze() {
     const frozen = await holders();

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { eventually } from '../../cluster/node-process.js';
 import type { Operation } from '../../openapi.js';
-import { call, type Site, type Variant } from './site.js';
+import { call, LEASE_MS, type Site, type Variant } from './site.js';
 
 /** Brings the cluster into a state in which the request has an effect, even if it was made before. Returns how it differs from its example. */
 type Preparation = (site: Site) => Promise<Variant | undefined>;
@@ -73,7 +73,7 @@ const PREPARATIONS: Readonly<Record<string, Preparation>> = {
     await call(site, 'POST G/master/transfer', { to: 'a' });
     return { body: { to: 'b' } };
   },
-  setLease: async ({ leaseMs }) => (leaseMs === undefined ? undefined : { body: { leaseMs } }),
+  setLease: async () => ({ body: { leaseMs: LEASE_MS } }),
   preferMaster: async () => ({ body: { node: null } }),
 
   async addGroup(site) {

@@ -4,6 +4,8 @@ import { once } from 'node:events';
 import http from 'node:http';
 import { type Operation, resolve } from '../../openapi.js';
 
+/** After one lease, a master of several groups hands one over, which would count as the effect of whichever request is running. */
+export const LEASE_MS = 600_000;
 export const OPS = 'a-token-of-the-settings';
 
 /** A way into a cluster that has the servers a, b and c, the token OPS and the machine `auction`. */
@@ -19,8 +21,6 @@ export interface Site {
   readonly refusals: Readonly<Record<string, string>>;
   /** How much longer than its deadline an answer can take. */
   readonly slackMs: number;
-  /** The length of the master lease, if the example must not change it. */
-  readonly leaseMs?: number;
   /** Gives a voter of `main` an empty store, and returns its id. */
   loseStore(): Promise<string>;
   /** Freezes enough servers that nothing can be committed. They keep their connections. Returns the function that ends this. */

@@ -57,15 +57,9 @@ async function forEach(
   }
 }
 
-/**
- * Sends a request, and returns the answer with its effects. Masters also release their leases without being asked, to spread them
- * over the nodes, so a release only counts if the operation asks for one.
- */
-async function sendAndWatch(site: Site, operation: Operation, variant: Variant) {
-  const [answer, effects] = await effectsOf(site, () => send(site, operation, variant));
-  const releases = ['releaseMaster', 'transferMaster'].includes(operation.operationId);
-  const isHandover = (effect: string) => effect.includes('"machine":"$master"') && effect.includes('"op":"release"');
-  return [answer, releases ? effects : effects.filter((effect) => !isHandover(effect))] as const;
+/** Sends a request, and returns the answer with its effects. */
+function sendAndWatch(site: Site, operation: Operation, variant: Variant) {
+  return effectsOf(site, () => send(site, operation, variant));
 }
 
 async function takesEffect(site: Site, operation: Operation, variant: Variant): Promise<void> {
@@ -75,19 +69,27 @@ async function takesEffect(site: Site, operation: Operation, variant: Variant): 
   assert.notDeepEqual(effects, [], 'the request had no effect, so a repeat would prove nothing');
 }
 
+async function isReplayed(site: Site, operation: Operation, variant: Variant): Promise<void> {
+  const [{ status, headers, json, text }, effects] = await sendAndWatch(site, operation, variant);
+  assert.deepEqual(effects, []);
+  assert.equal(headers.get('idempotency-replayed'), 'true', text);
+  assert.ok(status < 300 || json.outcome === 'committed', text);
+}
+
 /** `test` must call `check` with a site. The last test leaves servers in any state. */
 export function testRules(test: (name: string, check: (site: Site) => Promise<void>) => void): void {
   test('a late repeat has no effect, however its path is spelled', (site) =>
     forEach(site, KEYED, async (operation, variant) => {
       const key = randomUUID();
       await takesEffect(site, operation, { ...variant, key });
-      await prepare(site, operation);
       const parameters = { ...variant.parameters, timeoutMs: 30_000 };
       const repeat = { ...variant, parameters, key, spelling: encoded };
-      const [{ status, headers, json, text }, effects] = await sendAndWatch(site, operation, repeat);
-      assert.deepEqual(effects, []);
-      assert.equal(headers.get('idempotency-replayed'), 'true', text);
-      assert.ok(status < 300 || json.outcome === 'committed', text);
+      // In the state that the first attempt has left, a new request might be refused, for example because the member exists.
+      // A request for a consumer that exists succeeds without the log, so it isn't recognized as a repeat.
+      if (operation.operationId !== 'createConsumer') await isReplayed(site, operation, repeat);
+      // In the original state, a new request would have an effect.
+      await prepare(site, operation);
+      await isReplayed(site, operation, repeat);
     }));
 
   test('a key that was cancelled where an unknown outcome says never takes effect', (site) =>
