@@ -312,7 +312,8 @@ test('a lagging node learns the opening of a new member although the report with
   await cluster.startNode(node);
   await cluster.run(2500);
 
-  // A message that advances a peer's position would also make it ask again, up to two seconds later, but a quiet group has none.
+  // A message that advances a peer's position starts a timer, which makes the node ask again up to two seconds later. That would hide
+  // a missing request, so let any pending timer fire while the node hears nothing, and deliver no such message afterwards.
   cluster.isLost = ({ to }) => to === node;
   await cluster.run(2500);
   cluster.isLost = ({ to, message }) => to === node && !['teach', 'position'].includes(message.type);

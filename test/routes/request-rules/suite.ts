@@ -58,19 +58,19 @@ async function forEach(
 }
 
 /** Sends a request, and returns the answer with its effects. */
-function sendAndWatch(site: Site, operation: Operation, variant: Variant) {
+function sendAndListEffects(site: Site, operation: Operation, variant: Variant) {
   return effectsOf(site, () => send(site, operation, variant));
 }
 
-async function takesEffect(site: Site, operation: Operation, variant: Variant): Promise<void> {
-  const [{ status, headers, text }, effects] = await sendAndWatch(site, operation, variant);
+async function assertTakesEffect(site: Site, operation: Operation, variant: Variant): Promise<void> {
+  const [{ status, headers, text }, effects] = await sendAndListEffects(site, operation, variant);
   assert.ok(status < 300, `the request was refused: ${text}`);
   assert.equal(headers.get('idempotency-replayed'), null);
   assert.notDeepEqual(effects, [], 'the request had no effect, so a repeat would prove nothing');
 }
 
-async function isReplayed(site: Site, operation: Operation, variant: Variant): Promise<void> {
-  const [{ status, headers, json, text }, effects] = await sendAndWatch(site, operation, variant);
+async function assertReplayed(site: Site, operation: Operation, variant: Variant): Promise<void> {
+  const [{ status, headers, json, text }, effects] = await sendAndListEffects(site, operation, variant);
   assert.deepEqual(effects, []);
   assert.equal(headers.get('idempotency-replayed'), 'true', text);
   assert.ok(status < 300 || json.outcome === 'committed', text);
@@ -81,15 +81,15 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
   test('a late repeat has no effect, however its path is spelled', (site) =>
     forEach(site, KEYED, async (operation, variant) => {
       const key = randomUUID();
-      await takesEffect(site, operation, { ...variant, key });
+      await assertTakesEffect(site, operation, { ...variant, key });
       const parameters = { ...variant.parameters, timeoutMs: 30_000 };
       const repeat = { ...variant, parameters, key, spelling: encoded };
       // In the state that the first attempt has left, a new request might be refused, for example because the member exists.
       // A request for a consumer that exists succeeds without the log, so it isn't recognized as a repeat.
-      if (operation.operationId !== 'createConsumer') await isReplayed(site, operation, repeat);
+      if (operation.operationId !== 'createConsumer') await assertReplayed(site, operation, repeat);
       // In the original state, a new request would have an effect.
       await prepare(site, operation);
-      await isReplayed(site, operation, repeat);
+      await assertReplayed(site, operation, repeat);
     }));
 
   test('a key that was cancelled where an unknown outcome says never takes effect', (site) =>
@@ -99,17 +99,17 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
       const { json: unknown } = await send(site, operation, { ...variant, key, token: 'wrong' });
       assert.equal(unknown.outcome, 'unknown');
       assert.equal((await call(site, `DELETE ${unknown.cancel}`)).json.state, 'cancelled');
-      const [{ json, text }, effects] = await sendAndWatch(site, operation, { ...variant, key });
+      const [{ json, text }, effects] = await sendAndListEffects(site, operation, { ...variant, key });
       assert.deepEqual([json?.code, json?.outcome, effects], ['cancelled', 'none', []], text);
-      await takesEffect(site, operation, { ...variant, key: randomUUID() });
+      await assertTakesEffect(site, operation, { ...variant, key: randomUUID() });
     }));
 
   test('a key that was used for another request is refused', async (site) => {
     const key = randomUUID();
     for (const group of new Set(['main', site.group]))
-      await takesEffect(site, named('propose'), { parameters: { group }, key, body: 'another request' });
+      await assertTakesEffect(site, named('propose'), { parameters: { group }, key, body: 'another request' });
     await forEach(site, KEYED, async (operation, variant) => {
-      const [{ json, text }, effects] = await sendAndWatch(site, operation, { ...variant, key });
+      const [{ json, text }, effects] = await sendAndListEffects(site, operation, { ...variant, key });
       assert.deepEqual([json?.code, effects], ['idempotency-key-reused', []], text);
     });
   });
@@ -120,7 +120,7 @@ export function testRules(test: (name: string, check: (site: Site) => Promise<vo
     const others = WRITES.filter((each) => !KEYED.includes(each));
     assert.deepEqual(others.map(({ operationId }) => operationId).sort(), Object.keys(EXCEPTIONS.key).sort());
     await forEach(site, others, async (operation, variant) => {
-      const [{ status, text }, effects] = await sendAndWatch(site, operation, { ...variant, key });
+      const [{ status, text }, effects] = await sendAndListEffects(site, operation, { ...variant, key });
       assert.ok(status < 300, text);
       assert.deepEqual(
         effects.filter((each) => !each.includes('"op":"cancel"')),
