@@ -10,7 +10,7 @@ import { ROOT } from './process.js';
 
 const USAGE = `usage: npm run bench:report -- [--phxpaxos PROGRAM]
 
-Runs the benchmarks, which takes about 25 minutes on an idle machine, and writes docs/benchmarks.md. Redis, etcd and JetStream are
+Runs the benchmarks, which takes 10 to 30 minutes on an idle machine, and writes docs/benchmarks.md. Redis, etcd and JetStream are
 left out unless their servers and clients are installed, and the page then says what is missing.
 
   --phxpaxos PROGRAM  also measures PhxPaxos, with a build of bench/phxpaxos.cpp`;
