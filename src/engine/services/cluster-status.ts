@@ -134,8 +134,7 @@ export class ClusterStatus {
     const group = this.#options.groups.get(MAIN);
     if (group === undefined) return [];
     const reports = await Promise.all(group.members.list().members.map((member) => this.#reportOf(member, MAIN)));
-    // Nodes with an older version omit `unlinkedMs`.
-    return reports.filter(({ report }) => (report?.unlinkedMs?.[node] ?? 0) >= forMs).map(({ id }) => id);
+    return reports.filter(({ report }) => (report?.unlinkedMs[node] ?? 0) >= forMs).map(({ id }) => id);
   }
 
   /**
@@ -151,7 +150,7 @@ export class ClusterStatus {
    */
   async outgoingAt(peer: NodeId): Promise<InstanceId> {
     const report = await this.#ask<NodeReport>(peer, MAIN, null);
-    return report?.outgoing?.includes(this.#options.self) ? report.group.applied : -1;
+    return report?.outgoing.includes(this.#options.self) ? report.group.applied : -1;
   }
 
   /** Returns the Paxos rounds that the group's members have recorded since the cursors in `after`, and advances those cursors. */
