@@ -1,6 +1,5 @@
 // Restores a backup into the empty store of a node that does not run.
 import { randomBytes } from 'node:crypto';
-import { StoreUnusable } from '../engine/errors.js';
 import {
   mustBeEmpty,
   type RestoredGroup,
@@ -8,7 +7,7 @@ import {
   restoreBackup,
 } from '../engine/offline/restore-backup.js';
 import { MAIN } from '../state/system/groups.js';
-import { createStore, type StoreOptions } from '../store/open-store.js';
+import { checkTarget, createStore, type StoreOptions } from '../store/open-store.js';
 import type { Config } from './config/config.js';
 import { checkPool, recordCluster } from './pool/new-record.js';
 
@@ -20,13 +19,10 @@ export async function restoreStore(
 ): Promise<readonly RestoredGroup[]> {
   const store = await createStore(address, { node: id, allowUnsafe, preallocates: false, ...options });
   try {
-    // Opening a store in Redis would stop the node that uses it. Whatever else is wrong, opening it reports that.
-    const found = await store.inspect().catch(() => null);
-    if (found?.inUse) throw new StoreUnusable(`the store of ${id} is in use by a running node: stop it first`);
+    await checkTarget(store, id, mustBeEmpty);
     const records = { stores: pool?.stores ?? new Map([[id, address]]), isWholePool: pool !== null };
     await checkPool(records, pool !== null);
     const { identity, epoch } = await store.open();
-    await mustBeEmpty(store);
     const gid = newGid();
     await recordCluster(records, gid);
     const restored = await restoreBackup(store, backup, {

@@ -17,12 +17,15 @@
 //    fences the previous one. Otherwise two processes could vote differently as the same node.
 // 3. A node doesn't take over the Redis keys of another cluster (cluster-identity.ts), which would mix two logs.
 import type { NodeId } from '../core/ids.js';
-import { StoreUnusable } from '../engine/errors.js';
+import { NoStore, StoreUnusable } from '../engine/errors.js';
 import type { LogStore } from '../engine/log-store.js';
 import type { ClusterIdentity } from './cluster-identity.js';
 import type { Disk } from './segments/disk.js';
+import type { StoreOptions as SegmentOptions } from './segments/segment-store.js';
 
-export interface StoreOptions {
+export type { StoreCheck } from './segments/segment-store.js';
+
+export interface StoreOptions extends Pick<SegmentOptions, 'check'> {
   readonly node: NodeId;
   /** Accept a store that may lose acknowledged writes; it says so in `durable` and `warnings`. */
   readonly allowUnsafe?: boolean;
@@ -41,7 +44,24 @@ const REDIS_SCHEMES: readonly string[] = ['redis:', 'rediss:', 'redis+unix:'];
 export async function createStore(url: string, options: StoreOptions): Promise<LogStore> {
   const disk = options.disk ?? (await diskAt(url, options));
   const { SegmentStore } = await import('./segments/segment-store.js');
-  return new SegmentStore(disk, { preallocates: options.preallocates });
+  return new SegmentStore(disk, { preallocates: options.preallocates, check: options.check });
+}
+
+/**
+ * Throws unless a command may fill this store, which isn't open yet. Opening it would change it, and in Redis stop the node that
+ * uses it. `mustBeEmpty` is called if the store exists.
+ */
+export async function checkTarget(
+  store: LogStore,
+  node: NodeId,
+  mustBeEmpty: (store: LogStore) => Promise<void>,
+): Promise<void> {
+  const found = await store.inspect().catch((error: unknown) => {
+    if (error instanceof NoStore) return null;
+    throw error;
+  });
+  if (found?.inUse) throw new StoreUnusable(`the store of ${node} is in use by a running node: stop it first`);
+  if (found !== null) await mustBeEmpty(store);
 }
 
 async function diskAt(url: string, { node, allowUnsafe = false, cluster, timeoutMs }: StoreOptions): Promise<Disk> {

@@ -14,6 +14,7 @@
 // later state frames repeat them. But the lost frame may have replaced a vote that is still readable: see `markLost`.
 import type { StoreId } from '../../core/ids.js';
 import { StoreUnusable } from '../../engine/errors.js';
+import { PROTOCOLS } from '../../state/format/protocol.js';
 import { type Disk, isMissing, withFile } from './disk.js';
 import { contentOf, type Entry, type FrameHeader, HEADER_BYTES, spanOf } from './frame.js';
 import { type Found, type FoundFrame, FrameReader, follows, isSound, scan, soundContent } from './frame-reader.js';
@@ -78,6 +79,18 @@ export async function recover(disk: Disk, acknowledged = 0): Promise<Recovered |
   }
   if (durableFlush > 0) throw unusable(disk, 'its log is missing');
   return null;
+}
+
+/**
+ * Returns whether the store was last opened by a build that isn't newer than this one, and that checks a store's formats before it
+ * writes. Each opening begins a segment, so the newest header says that. It's false if there is no store.
+ */
+export async function wasChecked(disk: Disk): Promise<boolean> {
+  const number = segmentNumbers(await disk.list('')).at(-1);
+  if (number === undefined) return false;
+  const block = await withFile(disk, segmentFile(number), 'read', (file) => file.read(0, SEGMENT_HEADER_BYTES));
+  const { writerProtocol = 0 } = decodeSegmentHeader(block, number) ?? {};
+  return writerProtocol > 0 && writerProtocol <= PROTOCOLS.newest;
 }
 
 export function segmentNumbers(files: readonly string[]): number[] {

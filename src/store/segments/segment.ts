@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { StoreId } from '../../core/ids.js';
 import { StoreUnusable } from '../../engine/errors.js';
-import { tooNew } from '../../state/format/protocol.js';
+import { PROTOCOLS, tooNew } from '../../state/format/protocol.js';
 import type { Positions } from './positions.js';
 
 const MAGIC = 'paxmesh log\n';
@@ -25,6 +25,14 @@ export interface SegmentHeader {
    * value that looks like a frame.
    */
   readonly secret: number;
+}
+
+export interface FoundHeader extends SegmentHeader {
+  /**
+   * The newest protocol that the segment's writer knew. It's 0 if that was a build up to commit 260645b4. Those left these bytes
+   * empty, and ignore them.
+   */
+  readonly writerProtocol: number;
 }
 
 /** A finished segment, or the current one. */
@@ -67,6 +75,7 @@ export function encodeSegmentHeader({ number, identity, epoch, secret }: Segment
   writer.u53(epoch);
   writer.u32(secret);
   writer.string(identity);
+  writer.u32(PROTOCOLS.newest);
   const block = Buffer.alloc(SEGMENT_HEADER_BYTES);
   writer.view().copy(block);
   block.writeUInt32BE(crc32(block.subarray(0, SUM_AT)), SUM_AT);
@@ -74,12 +83,12 @@ export function encodeSegmentHeader({ number, identity, epoch, secret }: Segment
 }
 
 /** Returns null when this is not the header of segment `number`. Throws StoreUnusable when a newer version wrote it. */
-export function decodeSegmentHeader(block: Buffer, number: number): SegmentHeader | null {
+export function decodeSegmentHeader(block: Buffer, number: number): FoundHeader | null {
   if (block.length < SEGMENT_HEADER_BYTES || block.toString('latin1', 0, MAGIC.length) !== MAGIC) return null;
   if (block.readUInt32BE(SUM_AT) !== crc32(block.subarray(0, SUM_AT))) return null;
   const reader = new ByteReader(block, MAGIC.length);
   const problem = tooNew(reader.u32());
   if (problem !== null) throw new StoreUnusable(problem);
   const found = { number: reader.u53(), epoch: reader.u53(), secret: reader.u32(), identity: reader.string() };
-  return found.number === number ? found : null;
+  return found.number === number ? { ...found, writerProtocol: reader.u32() } : null;
 }
