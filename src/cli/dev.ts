@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { styleText } from 'node:util';
+import { shellWord } from '../base/shell-word.js';
 import { DEFAULT_DATA } from '../node/config/default-data.js';
 import { type Command, CommandFailed, parse, print, UsageError, wholeNumber } from './command.js';
 import { DevCluster, type DevEvent } from './dev/cluster.js';
@@ -131,7 +132,7 @@ function welcome(
   const last = urls.at(-1) ?? url;
   const who = master === null ? 'There is no master yet' : `Node ${styled('bold', master)} is the master`;
   const authorization = `Bearer ${token}`;
-  const curl = token === null ? 'curl' : `curl -H ${quoted(`Authorization: ${authorization}`)}`;
+  const curl = token === null ? 'curl' : `curl -H ${shellWord(`Authorization: ${authorization}`)}`;
   const ask = `${curl} -w '\\n'`;
   const headers = token === null ? '' : `, ${JSON.stringify({ headers: { authorization } })}`;
   const feed = `"${last.replace('http', 'ws')}/v1/groups/main/feed?from=earliest"${headers}`;
@@ -156,7 +157,7 @@ function welcome(
   Follow the log with curl, or over a WebSocket:
 
     ${curl} -N '${last}/v1/groups/main/events?from=earliest'
-    node --experimental-websocket -e ${quoted(follow)}
+    node --experimental-websocket -e ${shellWord(follow)}
 
   Kill ${master === null ? 'a node' : 'the master'}, and post another value:
 
@@ -164,9 +165,4 @@ function welcome(
 ${redisPort === null ? '' : stored}${token === null ? OPEN : ''}
   API reference: ${url}/docs      Ctrl-C stops everything.
 `;
-}
-
-/** Quotes the text as one argument of a shell command. */
-function quoted(text: string): string {
-  return `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -1,7 +1,6 @@
 // Turns the groups in the stores of survivors into a new cluster of one node: see recover-group.ts. No other member
 // may be running, so this first checks the stores' locks, Redis and the addresses of all members.
 import { randomBytes } from 'node:crypto';
-import { httpOrigin } from '../engine/http-origin.js';
 import { type GroupWrites, type LogStore, type StoreWrite, WHOLE_STORE } from '../engine/log-store.js';
 import { continueGroup } from '../engine/offline/continue-group.js';
 import {
@@ -13,21 +12,18 @@ import {
   type Source,
 } from '../engine/offline/gather-groups.js';
 import { founderPlacementWrites } from '../engine/offline/new-cluster.js';
-import {
-  type GroupRecovery,
-  NotRecoverable,
-  planRecovery,
-  type RecoveryOptions,
-} from '../engine/offline/recover-group.js';
+import { NotRecoverable, planRecovery, type RecoveryOptions } from '../engine/offline/recover-group.js';
 import { describeRange } from '../engine/ranges.js';
-import { nodeAt } from '../node/discovery.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
+import { storeCheck } from '../node/store-check.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
-import { createStore } from '../store/open-store.js';
+import { createStore, type StoreCheck } from '../store/open-store.js';
 import { type Command, CommandFailed, parse, print, UsageError } from './command.js';
+import { checkStopped, newUrlIn, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
 
 const INTERRUPTED = 'paxmesh recover has filled this store only in part; empty it, and run the command again';
+const STILL_RUNNING = 'stop it first, or if it can still serve, add new members to it instead';
 const KEEP_STORES = 'other stores might have the missing instances; keep them, and name all of them with --from';
 
 interface Wanted extends StoreSettings {
@@ -36,7 +32,7 @@ interface Wanted extends StoreSettings {
   /** The only group to recover, or null. */
   readonly group: string | null;
   /** The stores of the survivors, if the groups continue in an empty one. With `group`, they only fill holes. */
-  readonly from: readonly string[];
+  readonly from: readonly StoreAddress[];
 }
 
 interface Plan {
@@ -82,10 +78,13 @@ That happens immediately, without a preview, so make sure that --store names the
     const { values, lists } = parse(args, this.options);
     const wanted = wantedIn({ values, lists });
     const { node, isCopy, from } = wanted;
-    const planned = await reading(isGathering(wanted) ? [] : [wanted.store], wanted, (own) =>
-      reading(from, wanted, (others) => plan([...own, ...others], wanted)),
-    );
-    if (!isCopy) await checkStopped(planned.groups.map(({ recovery }) => recovery));
+    const own = isGathering(wanted) ? [] : [{ node, address: wanted.store, name: `the store of ${node}` }];
+    const planned = await reading([...own, ...from], checkOf, (sources) => plan(sources, wanted));
+    if (!isCopy)
+      await checkStopped(
+        planned.groups.map(({ recovery }) => recovery),
+        STILL_RUNNING,
+      );
     const isDone = (isCopy || values['yes-lose-data'] === true) && planned.groups.length > 0;
     const { groups, missing } = isDone ? await apply(wanted, values['allow-unsafe-store'] === true) : planned;
     if (values['json'] === true) print(JSON.stringify({ done: isDone, groups: groups.map(viewOf), missing }));
@@ -103,17 +102,20 @@ That happens immediately, without a preview, so make sure that --store names the
 };
 
 function wantedIn({ values, lists }: Omit<ReturnType<typeof parse>, 'words'>): Wanted {
-  const address = values['url-advertised'];
-  const url = address === undefined ? null : httpOrigin(String(address));
-  if (address !== undefined && url === null) throw new UsageError('--url-advertised must be http://host:port');
+  const url = newUrlIn(values);
   const isCopy = values['copy'] === true;
   const group = values['group'] === undefined ? null : String(values['group']);
-  const from = (lists['from'] ?? []).flatMap((stores) => stores.split(','));
   if (group === MAIN) throw new UsageError('no group can continue without main; remove --group to recover all');
   if (group !== null && (isCopy || url !== null))
     throw new UsageError('--group cannot be combined with --copy or --url-advertised');
   const settings = readStoreSettings(values, true);
-  return { ...settings, url, isCopy, group, from: from.filter((each) => group === null || each !== settings.store) };
+  const isOwn = ({ node, address }: StoreAddress) => node === settings.node && address === settings.store;
+  const from = storesIn(lists['from'] ?? [], settings.node).filter((each) => group === null || !isOwn(each));
+  return { ...settings, url, isCopy, group, from };
+}
+
+function checkOf({ node, address }: Pick<StoreAddress, 'node' | 'address'>): StoreCheck {
+  return storeCheck(node, new Map([[node, address]]));
 }
 
 /** Returns whether the groups continue in an empty store. */
@@ -121,36 +123,16 @@ function isGathering({ group, from }: Wanted): boolean {
   return group === null && from.length > 0;
 }
 
-/** Opens stores for reading only. A store in Redis belongs to `node`, unless its address begins with `ID=`. */
-async function reading<Result>(
-  addresses: readonly string[],
-  { node, from }: Wanted,
-  use: (sources: readonly Source[]) => Promise<Result>,
-): Promise<Result> {
-  const stores: LogStore[] = [];
-  try {
-    const sources: Source[] = [];
-    for (const given of addresses) {
-      const [, owner = node, address = given] = /^([\w-]+)=(.+)$/.exec(given) ?? [];
-      const store = await createStore(address, { node: owner, allowUnsafe: true });
-      stores.push(store);
-      const { identity, inUse } = await store.inspect();
-      const name = from.includes(given) ? `store ${stores.length} of --from` : `the store of ${node}`;
-      if (inUse) throw new CommandFailed(`${name} is in use by a running node: stop it first`);
-      sources.push({ store, identity });
-    }
-    return await use(sources);
-  } finally {
-    for (const store of stores) await store.close();
-  }
-}
-
 /** Opens the store as a node does, which stops other processes that use it before anything is written. */
 async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
   const { node, from, stores } = wanted;
   const records = { stores, isWholePool: stores.size > 1 };
   if (wanted.group === null) await checkPool(records, false);
-  const store: LogStore = await createStore(wanted.store, { node, allowUnsafe });
+  const store: LogStore = await createStore(wanted.store, {
+    node,
+    allowUnsafe,
+    check: checkOf({ node, address: wanted.store }),
+  });
   const lostVotes = (detail: string | null): GroupWrites => ({
     group: WHOLE_STORE,
     writes: [{ type: 'votes-lost', detail }],
@@ -165,13 +147,13 @@ async function apply(wanted: Wanted, allowUnsafe: boolean): Promise<Plan> {
       return gathered;
     };
     if (wanted.group !== null) {
-      return await reading(from, wanted, async (others) => {
+      return await reading(from, checkOf, async (others) => {
         const planned = await plan([{ store, identity }, ...others], wanted);
         for (const group of planned.groups) await continueGroup(group);
         return planned;
       });
     }
-    const done = await (from.length > 0 ? reading(from, wanted, collect) : plan([{ store, identity }], wanted));
+    const done = await (from.length > 0 ? reading(from, checkOf, collect) : plan([{ store, identity }], wanted));
     const commit = done.groups.map(
       ({ recovery: { group, writes } }): GroupWrites => ({
         group,
@@ -235,20 +217,6 @@ async function planInPlace(
   if (only !== null && plans.length === 0)
     throw new CommandFailed(`this store has no group ${only} with other members; use the store of one of its members`);
   return plans;
-}
-
-/** If two members continued alone, both would grant the same locks. */
-async function checkStopped(plans: readonly GroupRecovery[]): Promise<void> {
-  const members = plans.flatMap(({ before, after }) => [...before.members, ...after.members]);
-  for (const url of new Set(members.map((member) => member.url))) {
-    // Also finds nodes inside other apps. Whether this machine trusts their certificates does not matter.
-    const id = await nodeAt(url, { rejectUnauthorized: false }).catch(() => null);
-    // Two members have the same URL if the survivor moves to the address of another one.
-    if (!members.some((member) => member.url === url && member.id === id)) continue;
-    throw new CommandFailed(
-      `${id} is running at ${url}: stop it first, or if it can still serve, add new members to it instead`,
-    );
-  }
 }
 
 function viewOf({ recovery, older }: Gathered) {

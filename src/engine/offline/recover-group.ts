@@ -10,6 +10,7 @@ import { CHECKSUM_START } from '../../core/checksum.js';
 import type { RecordWrite } from '../../core/effects.js';
 import type { GroupId, InstanceId, NodeId, StoreId } from '../../core/ids.js';
 import { type Membership, memberOf } from '../../core/membership.js';
+import type { Value } from '../../core/value.js';
 import { MEMBERSHIP } from '../../state/format/batch.js';
 import { mustKnow } from '../../state/format/protocol.js';
 import { SnapshotDamaged } from '../../state/format/sections.js';
@@ -63,10 +64,16 @@ export interface RecoveryOptions {
   readonly newGid: string;
   /** Wall-clock time of the recovery, in milliseconds since the epoch. */
   readonly atMs: number;
+  /** For a store of an older format: returns a value whose system commands the current format can read. */
+  readonly asCurrent?: (value: Value) => Value;
+  /** Set if the caller can handle a checkpoint that lacks the machines' own databases, although it's in a different store. */
+  readonly keepsDatabases?: boolean;
 }
 
 export interface GroupRecovery {
   readonly group: GroupId;
+  /** The members that decide the instance after `lastChosen`. `before` differs from them if the closed vote changes them. */
+  readonly deciding: Membership;
   readonly before: Membership;
   readonly after: Membership;
   /** The member whose log continues. */
@@ -83,6 +90,8 @@ export interface GroupRecovery {
   readonly closes: InstanceId | null;
   /** The ballot of that vote. */
   readonly closedBallot: Ballot;
+  /** The ballot of the recovery, which is higher than all in the store. */
+  readonly ballot: Ballot;
   /**
    * The log below this instance has expired. It's 0 if the node last recorded that after an instance that isn't in the recovered
    * log, because that instance might be the reason for the expiry.
@@ -104,20 +113,21 @@ export async function planRecovery(
   options: RecoveryOptions,
   others: readonly LogStore[] = [],
 ): Promise<GroupRecovery | null> {
-  const { self, storeId, from } = options;
+  const { self, storeId, from, asCurrent = (value) => value } = options;
+  const after: typeof afterRecord = (end, record) => afterRecord(end, { ...record, value: asCurrent(record.value) });
   const variables = await store.variables(group);
   mustKnow(protocolIn(variables));
   if (variables.has(DELETED) || variables.get(CHECKPOINT_VARIABLE) === NO_CHECKPOINT) return null;
   // An interrupted `recover --group` has left this incomplete copy.
   if (replacedIn(variables)?.id === null) return null;
-  if (from !== undefined && !isComplete(checkpointOf(variables))) {
+  if (from !== undefined && options.keepsDatabases !== true && !isComplete(checkpointOf(variables))) {
     throw new NotRecoverable(`group ${nameOf(group)}: its state is in the database of a machine, and cannot be copied`);
   }
-  const found = await readEnd(store, group, others);
+  const found = await readEnd(store, group, others, after);
   const { stored, lostVote, vote } = found;
   const lastChosen = found.end.next - 1;
   const closing: RecordWrite[] = vote === null ? [] : [{ ...vote, type: 'record', chosen: true }];
-  const end = closing.reduce(afterRecord, found.end);
+  const end = closing.reduce(after, found.end);
   const before = end.membership;
   // A log that ends before an earlier recovery has the group's former gid and members, and is no usable copy.
   if (before.gid === null || (group !== MAIN && end.next <= announcedIn(variables).instance)) return null;
@@ -163,6 +173,7 @@ export async function planRecovery(
   ];
   return {
     group,
+    deciding: found.end.membership,
     before,
     after: cluster.membership,
     source: member.id,
@@ -172,6 +183,7 @@ export async function planRecovery(
     lastChecksum: found.end.checksum,
     closes: vote === null ? null : vote.instance,
     closedBallot: vote?.ballot ?? NO_BALLOT,
+    ballot,
     forgottenBefore: isTrimJustified ? forgotten.before : 0,
     warnings,
     writes,
@@ -188,7 +200,12 @@ interface Found extends Pick<GroupRecovery, 'start' | 'log'> {
 /**
  * Finds the end of the chosen log, and the open vote after it. Throws NotRecoverable if the state at that end can't be rebuilt.
  */
-async function readEnd(store: LogStore, group: GroupId, others: readonly LogStore[]): Promise<Found> {
+async function readEnd(
+  store: LogStore,
+  group: GroupId,
+  others: readonly LogStore[],
+  after: typeof afterRecord,
+): Promise<Found> {
   const checkpoint = checkpointOf(await store.variables(group));
   const membership = checkpoint === null ? null : await membershipIn(store, group, checkpoint);
   const base = membership === null ? null : checkpoint;
@@ -207,7 +224,7 @@ async function readEnd(store: LogStore, group: GroupId, others: readonly LogStor
   const founded = stored.variables.get(FIRST_MEMBERS);
   const first = founded === undefined ? NO_MEMBERS : (JSON.parse(founded) as Membership);
   const start = { next: from, checksum: base?.checksum ?? CHECKSUM_START, membership: membership ?? first };
-  const end = await replay(log, group, start, open);
+  const end = await replay(log, group, start, open, after);
   const vote = last !== null && !last.chosen && last.instance === open ? last : null;
   if (vote !== null && vote.checksum !== checksumOf(end.checksum, open, vote.value)) {
     throw new NotRecoverable(`group ${nameOf(group)}: the vote at instance ${open} does not match the log`);
@@ -215,7 +232,7 @@ async function readEnd(store: LogStore, group: GroupId, others: readonly LogStor
   return { stored, start, log, end, vote, lostVote };
 }
 
-const NO_MEMBERS: Membership = { gid: null, version: -1, members: [] };
+export const NO_MEMBERS: Membership = { gid: null, version: -1, members: [] };
 
 /** Returns null when the checkpoint is damaged. */
 async function membershipIn(store: LogStore, group: GroupId, checkpoint: Checkpoint): Promise<Membership | null> {
@@ -228,13 +245,19 @@ async function membershipIn(store: LogStore, group: GroupId, checkpoint: Checkpo
   }
 }
 
-async function replay(log: Found['log'], group: GroupId, start: LogEnd, open: InstanceId): Promise<LogEnd> {
+async function replay(
+  log: Found['log'],
+  group: GroupId,
+  start: LogEnd,
+  open: InstanceId,
+  after: typeof afterRecord,
+): Promise<LogEnd> {
   let end = start;
   for await (const record of recordsOf(log, group, start.next, open)) {
     if (record.checksum !== checksumOf(end.checksum, record.instance, record.value)) {
       throw new NotRecoverable(`group ${nameOf(group)}: instance ${record.instance} does not match the ones before it`);
     }
-    end = afterRecord(end, record);
+    end = after(end, record);
   }
   return end;
 }

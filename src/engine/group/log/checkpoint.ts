@@ -96,7 +96,7 @@ export async function* readBlocks(
 
 /** Writes a stream as blocks under `name`. Resolves when they are on disk. Calls `wrote` with the length of each block. */
 export async function writeBlocks(
-  store: LogStore,
+  store: Pick<LogStore, 'putBlock'>,
   group: GroupId,
   name: string,
   stream: AsyncIterable<Uint8Array>,

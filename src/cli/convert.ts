@@ -1,0 +1,129 @@
+// `paxmesh convert`: turns the stores of a stopped cluster in the format before protocol 1 into a new cluster. See
+// migrations/unnumbered/stores.ts.
+import { randomBytes } from 'node:crypto';
+import type { Membership } from '../core/membership.js';
+import type { Source } from '../engine/offline/gather-groups.js';
+import { describeRange } from '../engine/ranges.js';
+import { FEATURES } from '../features/index.js';
+import { formatsOf } from '../migrations/store-formats.js';
+import {
+  type ConversionOptions,
+  convertInto,
+  mustBeEmptyFor,
+  type PlannedGroup,
+  planConversion,
+} from '../migrations/unnumbered/stores.js';
+import { checkPool, recordCluster } from '../node/pool/new-record.js';
+import { nameOf } from '../state/system/groups.js';
+import { checkTarget, createStore } from '../store/open-store.js';
+import { type Command, CommandFailed, parse, print, printable, UsageError } from './command.js';
+import { checkStopped, newUrlIn, reading, type StoreAddress, storesIn } from './stopped-stores.js';
+import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
+
+export const convert: Command = {
+  usage: ['--node ID --from STORE --store STORE'],
+  description: `Converts a cluster whose stores have the format before protocol 1. Stop all nodes first, and name each store
+with --from; a majority of every group is enough. They're only read, so their own build can still open them.
+The result goes into the empty --store, as a new cluster with every acknowledged write. Start this node with
+it, and then the others with empty stores. If the command is interrupted, run it again.
+
+Backups need no such step, because paxmesh restore converts them.`,
+  options: {
+    ...STORE_OPTIONS,
+    node: { ...STORE_OPTIONS.node, help: 'id of the node that gets the new store (or PAXMESH_NODE)' },
+    store: { ...STORE_OPTIONS.store, help: 'the new store: embedded:DIR or redis://…, or the list of a pool' },
+    from: {
+      type: 'string',
+      multiple: true,
+      value: 'STORE',
+      help: 'an old store: embedded:DIR or ID=redis://…; can be repeated',
+    },
+    'url-advertised': { type: 'string', value: 'URL', help: 'the new http://host:port of the node, if it has moved' },
+    'allow-unsafe-store': { type: 'boolean', default: false, help: 'accept a store that can lose acknowledged writes' },
+  },
+  examples: [
+    'paxmesh convert --node a --from embedded:old/a --from embedded:old/b --from embedded:old/c --store embedded:data/a',
+    "paxmesh convert --node a --from a=redis://db1 --from b=redis://db2 --from c=redis://db3 --store 'redis://db1?name=new'",
+  ],
+
+  async run(args) {
+    const { values, lists } = parse(args, this.options);
+    // PAXMESH_STORE and the default would name an old store.
+    if (values['store'] === undefined) throw new UsageError('the new store is missing; add --store STORE');
+    const target = readStoreSettings(values, true);
+    const from = storesIn(lists['from'] ?? [], target.node);
+    if (from.length === 0) throw new UsageError('the old stores are missing; add --from STORE for each');
+    if (from.some(({ node, address }) => address === target.store && node === target.node))
+      throw new UsageError('--store must be a new store, because the old ones are kept');
+    const newGid = () => randomBytes(8).toString('hex');
+    const options = { self: target.node, url: newUrlIn(values), atMs: Date.now(), newGid, features: FEATURES };
+    const { groups, membership } = await reading(
+      from,
+      () => undefined,
+      async (sources) => {
+        for (const [at, source] of sources.entries()) await mustBeUnnumbered(source, from[at] as StoreAddress);
+        const groups = await planConversion(sources, options);
+        await checkStopped(
+          groups.map(({ recovery }) => recovery),
+          'stop all nodes first',
+        );
+        return { groups, membership: await write(groups, target, options, values['allow-unsafe-store'] === true) };
+      },
+    );
+    if (values['json'] === true) return print(JSON.stringify({ groups: groups.map(viewOf) }));
+    for (const group of groups) print(linesOf(group).map(printable).join('\n  '));
+    print(nextStep(target, membership));
+  },
+};
+
+async function mustBeUnnumbered({ store }: Source, { name }: StoreAddress): Promise<void> {
+  const { refusal, current } = await formatsOf(store);
+  if (refusal !== null) throw new CommandFailed(`${name} ${refusal}`);
+  if (current !== null) throw new CommandFailed(`${name} already has the current format, and needs no conversion`);
+}
+
+async function write(
+  groups: readonly PlannedGroup[],
+  { node, store: address, stores }: StoreSettings,
+  options: ConversionOptions,
+  allowUnsafe: boolean,
+): Promise<Membership> {
+  const records = { stores, isWholePool: stores.size > 1 };
+  const store = await createStore(address, { node, allowUnsafe, preallocates: false });
+  try {
+    await checkTarget(store, node, () => mustBeEmptyFor(groups, store));
+    await checkPool(records, false);
+    const { identity } = await store.open();
+    const gid = groups[0]?.recovery.after.gid as string;
+    return await convertInto(store, identity, groups, options, () => recordCluster(records, gid));
+  } finally {
+    await store.close();
+  }
+}
+
+function viewOf({ recovery: { group, before, after }, older, dropped }: PlannedGroup): object {
+  const missingInstances = older.missing.map(({ first, end }) => ({ first, last: end - 1 }));
+  return {
+    group: nameOf(group),
+    gidBefore: before.gid,
+    gid: after.gid,
+    instanceId: after.version,
+    missingInstances,
+    dropped,
+  };
+}
+
+function linesOf({ recovery: { group, after, source }, older, dropped }: PlannedGroup): readonly string[] {
+  return [
+    `group ${nameOf(group)}  gid ${after.gid}  converted through instance ${after.version - 1}, from the store of ${source}`,
+    ...older.missing.map((range) => `HOLE     no member had ${describeRange(range)}`),
+    ...dropped.map((what) => `dropped  ${what}`),
+  ];
+}
+
+function nextStep({ node, stores }: StoreSettings, { members }: Membership): string {
+  if (stores.size > 1) return 'start the processes of the pool with the new list of stores, in any order';
+  const others = members.map(({ id }) => id).filter((id) => id !== node);
+  const then = others.length === 0 ? '' : `, then ${others.join(' and ')} with empty stores`;
+  return `start ${node} with the new store${then}; keep the old ${others.length === 0 ? 'store' : 'stores'} until you have checked the result`;
+}

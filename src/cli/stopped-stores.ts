@@ -1,0 +1,70 @@
+// Reads the stores of stopped nodes, for `recover` and `convert`.
+import type { NodeId } from '../core/ids.js';
+import { httpOrigin } from '../engine/http-origin.js';
+import type { LogStore } from '../engine/log-store.js';
+import type { Source } from '../engine/offline/gather-groups.js';
+import type { GroupRecovery } from '../engine/offline/recover-group.js';
+import { mustNotBeHalfConverted } from '../migrations/unnumbered/stores.js';
+import type { OptionValues } from '../node/config/arguments.js';
+import { nodeAt } from '../node/discovery.js';
+import { createStore, type StoreCheck } from '../store/open-store.js';
+import { CommandFailed, UsageError } from './command.js';
+
+export interface StoreAddress {
+  readonly node: NodeId;
+  readonly address: string;
+  /** Names the store in messages, because its address can have a password. */
+  readonly name: string;
+}
+
+/** Reads the option --from. A store in Redis belongs to `node`, unless its address begins with `ID=`. */
+export function storesIn(from: readonly string[], node: NodeId): readonly StoreAddress[] {
+  return from
+    .flatMap((stores) => stores.split(','))
+    .map((given, at) => {
+      const [, owner = node, address = given] = /^([\w-]+)=(.+)$/.exec(given) ?? [];
+      return { node: owner, address, name: `store ${at + 1} of --from` };
+    });
+}
+
+/** Reads the option --url-advertised. */
+export function newUrlIn({ 'url-advertised': address }: OptionValues): string | null {
+  const url = address === undefined ? null : httpOrigin(String(address));
+  if (address !== undefined && url === null) throw new UsageError('--url-advertised must be http://host:port');
+  return url;
+}
+
+/** Opens stores for reading only. */
+export async function reading<Result>(
+  addresses: readonly StoreAddress[],
+  checkOf: (store: StoreAddress) => StoreCheck | undefined,
+  use: (sources: readonly Source[]) => Promise<Result>,
+): Promise<Result> {
+  const stores: LogStore[] = [];
+  try {
+    const sources: Source[] = [];
+    for (const each of addresses) {
+      const store = await createStore(each.address, { node: each.node, allowUnsafe: true, check: checkOf(each) });
+      stores.push(store);
+      const { identity, inUse } = await store.inspect();
+      if (inUse) throw new CommandFailed(`${each.name} is in use by a running node: stop it first`);
+      await mustNotBeHalfConverted(store);
+      sources.push({ store, identity });
+    }
+    return await use(sources);
+  } finally {
+    for (const store of stores) await store.close();
+  }
+}
+
+/** Throws CommandFailed if a member is running. If two members continued alone, both would grant the same locks. */
+export async function checkStopped(plans: readonly GroupRecovery[], advice: string): Promise<void> {
+  const members = plans.flatMap(({ before, after }) => [...before.members, ...after.members]);
+  for (const url of new Set(members.map((member) => member.url))) {
+    // Also finds nodes inside other apps. Whether this machine trusts their certificates does not matter.
+    const id = await nodeAt(url, { rejectUnauthorized: false }).catch(() => null);
+    // Two members have the same URL if the survivor moves to the address of another one.
+    if (!members.some((member) => member.url === url && member.id === id)) continue;
+    throw new CommandFailed(`${id} is running at ${url}: ${advice}`);
+  }
+}

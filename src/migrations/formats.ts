@@ -1,0 +1,90 @@
+// This folder has all the code that reads older formats, so that the rest of Paxmesh only knows the current one.
+//
+// Every format since protocol 1 has a number, which is in each value, snapshot and backup. The one before it has none of its own,
+// and calls itself protocol 1, too. So this file tells the two apart by trying both:
+//
+//   protocol 1 reads   the unnumbered format reads   verdict
+//   everything         (not asked)                   current, even if the older build has written it
+//   not everything     everything                    unnumbered: convert it (unnumbered/)
+//   not everything     the rest                      mixed: a build of protocol 1 has written to an unnumbered store
+//   not everything     not even the rest             unknown: only the build that wrote it can read it
+//
+// A mixed store can't be converted. That later build took the entries that it couldn't decode for empty ones, so what it wrote
+// builds on a state without them, and there is no state that has both.
+import { MalformedBytes } from '../base/bytes.js';
+import type { InstanceId } from '../core/ids.js';
+import { checkValue } from '../state/format/check-value.js';
+import { readLines } from '../state/format/json-lines.js';
+import { mustKnow } from '../state/format/protocol.js';
+import { readSections } from '../state/format/sections.js';
+import { METADATA } from '../state/snapshot/group-snapshot.js';
+import { convertedRecovery, unpackUnnumbered } from './unnumbered/batch.js';
+
+/** Collects the formats of a store's or a backup's parts, and remembers where each format first occurs. */
+export class Formats {
+  /** Describes the first part that only the current format reads, such as "instance 7 of group main". */
+  current: string | null = null;
+  unnumbered: string | null = null;
+  unknown: string | null = null;
+
+  get isCurrent(): boolean {
+    return this.unnumbered === null && this.unknown === null;
+  }
+
+  /** Returns why neither a node nor a conversion can read everything, to follow the name of the store or backup, or null. */
+  get refusal(): string | null {
+    const { current, unnumbered, unknown } = this;
+    if (unknown !== null)
+      return `has a format that this version of paxmesh can't read (${unknown}); use the build that wrote it`;
+    if (current === null || unnumbered === null) return null;
+    return `needs two formats, because a build of protocol 1 wrote ${current} without reading ${unnumbered}, which has the format before it; use another node's store, or a backup from before that upgrade`;
+  }
+
+  /** Throws ProtocolTooNew. */
+  addValue(group: string, instance: InstanceId, bytes: Uint8Array): void {
+    mustKnow(bytes[0] ?? 0);
+    const isCurrent = decodes(() => checkValue(bytes).commands.every((command) => convertedRecovery(command) === null));
+    if (isCurrent && this.current !== null) return;
+    const isUnnumbered = decodes(() => Boolean(unpackUnnumbered(bytes)));
+    // Plain values and most commands are the same in both formats.
+    if (isCurrent && isUnnumbered) return;
+    this[isCurrent ? 'current' : isUnnumbered ? 'unnumbered' : 'unknown'] ??= `instance ${instance} of group ${group}`;
+  }
+
+  /** Only reads the first section. Throws SnapshotDamaged and ProtocolTooNew. */
+  async addSnapshot(group: string, snapshot: AsyncIterable<Uint8Array>): Promise<void> {
+    const where = `the saved state of group ${group}`;
+    for await (const { name, chunks } of readSections(snapshot)) {
+      if (name !== METADATA) break;
+      const found = new Set<'current' | 'unnumbered' | 'unknown'>();
+      for await (const row of readLines<MetadataRow>(chunks)) {
+        if (row.protocol !== undefined) {
+          mustKnow(row.protocol);
+          found.add(row.failures !== undefined ? 'current' : row.skipped !== undefined ? 'unnumbered' : 'unknown');
+        } else if (row.mark !== undefined && row.mark.pageBytes === undefined)
+          found.add(row.mark.latestMs === undefined ? 'unknown' : 'unnumbered');
+      }
+      // The section's checksum is only verified at its end, and damage must not pass for another format.
+      for (const format of found) this[format] ??= where;
+      return;
+    }
+    this.unknown ??= where;
+  }
+}
+
+/** The members by which the first sections of snapshots differ. */
+interface MetadataRow {
+  readonly protocol?: number;
+  readonly failures?: unknown;
+  readonly skipped?: unknown;
+  readonly mark?: { readonly pageBytes?: number; readonly latestMs?: number };
+}
+
+function decodes(decode: () => boolean): boolean {
+  try {
+    return decode();
+  } catch (error) {
+    if (error instanceof MalformedBytes) return false;
+    throw error;
+  }
+}

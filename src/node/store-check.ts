@@ -1,0 +1,65 @@
+// Refuses a store that this build can't read completely, before anything is written to it, and says how to continue.
+import { resolve } from 'node:path';
+import { shellWord } from '../base/shell-word.js';
+import type { NodeId } from '../core/ids.js';
+import { type Membership, votersOf } from '../core/membership.js';
+import { StoreUnusable } from '../engine/errors.js';
+import type { LogStore } from '../engine/log-store.js';
+import { MEMBERSHIP_VARIABLE } from '../engine/offline/new-cluster.js';
+import { formatsOf } from '../migrations/store-formats.js';
+import { ProtocolTooNew } from '../state/format/protocol.js';
+import { MAIN } from '../state/system/groups.js';
+import type { StoreCheck } from '../store/open-store.js';
+
+/** `stores` has the address of the store of `node`, and in a pool those of the other nodes. */
+export function storeCheck(node: NodeId, stores: ReadonlyMap<NodeId, string>): StoreCheck {
+  return async (store, label) => {
+    const formats = await formatsOf(store).catch((cause: unknown) => {
+      throw cause instanceof ProtocolTooNew ? new StoreUnusable(cause.message, { cause }) : cause;
+    });
+    if (formats.isCurrent) return;
+    if (formats.refusal !== null) throw new StoreUnusable(`${label} ${formats.refusal}`);
+    const command = convertCommand(node, stores, await votersIn(store));
+    throw new StoreUnusable(
+      `${label} has the format before protocol 1; stop all nodes, and convert the cluster into a new store, which keeps the old ones: ${command}`,
+    );
+  };
+}
+
+async function votersIn(store: LogStore): Promise<readonly NodeId[]> {
+  const membership = (await store.variables(MAIN)).get(MEMBERSHIP_VARIABLE);
+  return membership === undefined ? [] : votersOf(JSON.parse(membership) as Membership).map(({ id }) => id);
+}
+
+/** Capital letters mark what only the operator knows: passwords, and where the stores of other nodes are. */
+function convertCommand(node: NodeId, stores: ReadonlyMap<NodeId, string>, voters: readonly NodeId[]): string {
+  const own = stores.get(node) ?? '';
+  const directory = own.startsWith(EMBEDDED) ? resolve(own.slice(EMBEDDED.length)) : null;
+  const sourceOf = (id: NodeId): string => {
+    const address = stores.get(id);
+    const name = id.toUpperCase().replaceAll('-', '_');
+    if (directory !== null) return EMBEDDED + (id === node ? directory : `DIRECTORY_OF_${name}`);
+    return `${id}=${address === undefined ? `REDIS_URL_OF_${name}` : shownUrl(address).href}`;
+  };
+  const target =
+    directory === null ? Array.from(stores.values(), renamed).join(',') : `${EMBEDDED}${directory}-converted`;
+  const sources = Array.from(new Set([node, ...stores.keys(), ...voters]), (id) => ['--from', sourceOf(id)]);
+  return ['paxmesh', 'convert', '--node', node, ...sources.flat(), '--store', target].map(shellWord).join(' ');
+}
+
+const EMBEDDED = 'embedded:';
+
+function shownUrl(address: string): URL {
+  const url = new URL(address);
+  // A password without a colon in front is parsed as the user name.
+  if (url.password !== '') url.password = 'PASSWORD';
+  else if (url.username !== '') url.username = 'PASSWORD';
+  return url;
+}
+
+/** Returns the address of an empty store on the same Redis. */
+function renamed(address: string): string {
+  const url = shownUrl(address);
+  url.searchParams.set('name', `${url.searchParams.get('name') ?? MAIN}-converted`);
+  return url.href;
+}
