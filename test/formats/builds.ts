@@ -1,40 +1,35 @@
 // Makes the command `paxmesh` as one file, which runs with the packages of any later checkout.
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
 
 export const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
 export const SAMPLES = join(ROOT, 'test', 'formats');
-/** The build in the folder of a release. */
+/** The build that wrote a sample, in the sample's folder. */
 export const KEPT_BUILD = 'paxmesh.mjs.br';
 /** The build is committed, so it must only contain our own code. */
 const OUTSIDE = /^[^./]/;
 
-/** The names of the folders, such as `0.1`, oldest first. */
-export function releases(): readonly string[] {
-  const folders = readdirSync(SAMPLES, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  return folders.map(({ name }) => name).sort(new Intl.Collator('en', { numeric: true }).compare);
-}
-
 /** By file, what to replace in it. */
 type Edits = Readonly<Record<string, readonly (readonly [RegExp, string])[]>>;
 
-export async function build(edits: Edits = {}): Promise<string> {
+/** Builds the checkout in `root`. `alias` names the files of packages that belong to that checkout. */
+export async function build(edits: Edits = {}, root = ROOT, alias: Record<string, string> = {}): Promise<string> {
   const missing = new Set(Object.values(edits).flat());
   const transform = (source: string, file: string): string => {
     let code = source;
-    for (const edit of edits[file.slice(ROOT.length)] ?? []) {
+    for (const edit of edits[relative(root, file)] ?? []) {
       if (edit[0].test(code)) missing.delete(edit);
       code = code.replace(...edit);
     }
     return code;
   };
   const bundle = await rolldown({
-    cwd: ROOT,
+    cwd: root,
     input: 'src/cli.ts',
     platform: 'node',
-    external: OUTSIDE,
+    external: (name) => OUTSIDE.test(name) && !(name in alias),
+    resolve: { alias },
     checks: { ineffectiveDynamicImport: false, bundlerTimings: false },
     plugins: [{ name: 'edits', transform }],
   });

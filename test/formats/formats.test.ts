@@ -12,7 +12,7 @@ import { createStore } from '../../src/store/open-store.js';
 import { SEGMENT_HEADER_BYTES, segmentFile } from '../../src/store/segments/segment.js';
 import { host } from '../embed/hosts.js';
 import { scratchDirectory } from '../scratch.js';
-import { releases, SAMPLES } from './builds.js';
+import { SAMPLES } from './builds.js';
 import { check, MACHINES } from './sample.js';
 
 const directory = scratchDirectory();
@@ -35,7 +35,7 @@ test('leaves a store alone whose files have a later protocol', async () => {
   assert.ok(bytes.equals(await readFile(file)));
 });
 
-for (const release of releases()) {
+for (const release of ['0.1']) {
   test(`opens a store of version ${release}`, async () => {
     const from = join(SAMPLES, release, 'store');
     const store = join(directory, release);

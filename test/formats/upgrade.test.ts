@@ -15,7 +15,7 @@ import { cleanEnvironment, eventually, type NodeProcess } from '../cluster/node-
 import { verify } from '../cluster/verify.js';
 import { RedisServer } from '../redis-server.js';
 import { scratchDirectory } from '../scratch.js';
-import { ADDITIONS, buildNext, KEPT_BUILD, ROOT, releases, SAMPLES } from './builds.js';
+import { ADDITIONS, buildNext, KEPT_BUILD, ROOT, SAMPLES } from './builds.js';
 
 /** Longer than a test may wait, so writes that need a lease to expire fail the test, on any machine. */
 const LEASE_MS = '600000';
@@ -24,7 +24,7 @@ const NEXT_VERSION = '99.0.0';
 const directory = scratchDirectory();
 await symlink(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
 const [OLD, NEXT] = [join(directory, 'old.mjs'), join(directory, 'next.mjs')];
-await writeFile(OLD, brotliDecompressSync(await readFile(join(SAMPLES, releases().at(-1) ?? '', KEPT_BUILD))));
+await writeFile(OLD, brotliDecompressSync(await readFile(join(SAMPLES, '0.1', KEPT_BUILD))));
 let nextBuilt: Promise<void> | undefined;
 
 async function call<T>({ url }: NodeProcess, path: string, body?: object): Promise<T> {
