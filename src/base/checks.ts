@@ -147,3 +147,8 @@ export function commands(shapes: Readonly<Record<string, Readonly<Record<string,
   const checks = new Map(Object.entries(shapes).map(([each, fields]) => [each, object({ op, ...fields })]));
   return (value, name) => checks.get(op(anyObject(value, name)['op'], 'op'))?.(value, name);
 }
+
+/** Returns whether the value is a position in a list of this length. */
+export function isIndex(value: unknown, length: number): value is number {
+  return Number.isInteger(value) && (value as number) >= 0 && (value as number) < length;
+}

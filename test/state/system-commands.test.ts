@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { MalformedBytes } from '../../src/base/bytes.js';
 import type { Membership } from '../../src/core/membership.js';
 import {
   GROUPS,
@@ -9,9 +10,9 @@ import {
   MEMBERSHIP,
   PROPOSALS,
   packBatch,
-  readValue,
   SETTINGS,
   TOKENS,
+  unpackBatch,
 } from '../../src/state/format/batch.js';
 import type { Command } from '../../src/state/format/command.js';
 import { ReplicatedState } from '../../src/state/replicated-state.js';
@@ -76,12 +77,9 @@ test('random JSON and random bytes never throw, in the machines or when an insta
   );
 });
 
-test('a chosen value that is not a batch does not change the membership', () => {
-  fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
-      assert.equal(membershipAfter(founding, 0, { id: 'v', bytes: Uint8Array.from([3, 1, ...bytes]) }), founding);
-    }),
-  );
+test('a change of members that cannot be decoded is not taken for no change', () => {
+  const bytes = packBatch([command(MEMBERSHIP, Buffer.from('{}'), 0)]).subarray(0, -1);
+  assert.throws(() => membershipAfter(founding, 0, { id: 'v', bytes }), MalformedBytes);
 });
 
 test('a membership change takes effect in the replica when the machine has applied it', () => {
@@ -104,7 +102,7 @@ test('a membership change takes effect in the replica when the machine has appli
       for (const [instance, [order, more, sequence, isChecked]] of all.entries()) {
         const one = { ...command(MEMBERSHIP, Buffer.from(JSON.stringify(order)), sequence), ...more };
         const bytes = isChecked ? valueFor(replicated, instance, [one], 9e8) : packBatch([one], 9e8);
-        replicated.apply(instance, readValue(bytes));
+        replicated.apply(instance, unpackBatch(bytes));
         membership = membershipAfter(membership, instance, { id: 'v', bytes });
         assert.deepEqual(replicated.membership.membership, membership);
       }

@@ -3,13 +3,20 @@
 //
 // A machine can halt the group on this node. The log then keeps growing, and the same command is retried with backoff, because
 // skipping it would make this node's state differ from the others'.
+//
+// An entry that this build can't read, because its protocol is too new or it can't be decoded, halts the group until the process
+// ends. The node then stops voting, too, because that entry may have changed the members. It shows no state, and neither trims
+// its log nor takes checkpoints (GroupHealth.isCorrupt), so the build that wrote the entry can continue from the same store.
+import { MalformedBytes } from '../../base/bytes.js';
 import { messageOf } from '../../base/message-of.js';
 import { CHECKSUM_START } from '../../core/checksum.js';
 import type { Entry } from '../../core/effects.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';
-import { batchTimeMs } from '../../state/format/batch.js';
+import { batchTimeMs, checkChosen, protocolOf } from '../../state/format/batch.js';
+import { mustKnow, ProtocolTooNew } from '../../state/format/protocol.js';
 import { OldRuleMissing } from '../../state/state-machine.js';
+import { cannotDecode } from '../errors.js';
 import { APPLY_AGAIN_MS, APPLY_AGAIN_MS_MAX } from '../limits.js';
 import type { Timer } from '../ports.js';
 import type { GroupComponents } from './group-components.js';
@@ -18,7 +25,16 @@ import { RecordLost } from './log/log-cache.js';
 /** What this component uses. */
 type Uses = Pick<
   GroupComponents,
-  'applyFailed' | 'budget' | 'clock' | 'entryApplied' | 'fatal' | 'logCache' | 'replicated' | 'time' | 'trace'
+  | 'applyFailed'
+  | 'budget'
+  | 'cannotRead'
+  | 'clock'
+  | 'entryApplied'
+  | 'fatal'
+  | 'logCache'
+  | 'replicated'
+  | 'time'
+  | 'trace'
 >;
 
 const READ_ENTRIES = 1000;
@@ -27,6 +43,7 @@ const READ_BYTES = 4 * 1024 * 1024;
 export class Applier {
   readonly #group: Uses;
   #halted: string | null = null;
+  #isHaltFinal = false;
   #busy = false;
   /** Resolves when `#busy` becomes false. */
   #resumed: Promise<void> = Promise.resolve();
@@ -52,6 +69,11 @@ export class Applier {
     return this.#halted;
   }
 
+  /** True once the log has an entry that this build can't read. */
+  get isHaltFinal(): boolean {
+    return this.#isHaltFinal;
+  }
+
   /** True while applying is paused, or while entries are read from the log. */
   get isBusy(): boolean {
     return this.#busy;
@@ -62,7 +84,24 @@ export class Applier {
     return this.#checksum;
   }
 
-  /** Adds a chosen entry to the log and applies it. Ignores known entries. */
+  /**
+   * Returns whether this node can follow the log past a chosen entry, and halts the group if it can't. The rest of the entry is
+   * only decoded when it's applied.
+   */
+  admit({ instance, value: { bytes } }: Entry): boolean {
+    if (this.#isHaltFinal) return false;
+    try {
+      mustKnow(protocolOf(bytes), this.#group.replicated.protocols.newest);
+      checkChosen(bytes);
+      return true;
+    } catch (error) {
+      if (!(error instanceof MalformedBytes || error instanceof ProtocolTooNew)) throw error;
+      this.#haltFinally(instance, error);
+      return false;
+    }
+  }
+
+  /** Adds an admitted entry to the log and applies it. Ignores known entries. */
   learn(entry: Entry): void {
     if (!this.#group.logCache.push(entry)) return;
     this.#group.time.chosen(entry.value, batchTimeMs(entry.value.bytes));
@@ -118,7 +157,7 @@ export class Applier {
   }
 
   get #mustStop(): boolean {
-    return this.#closed || this.isStopped;
+    return this.#closed || this.isStopped || this.#isHaltFinal;
   }
 
   #apply(entry: Entry): void {
@@ -141,7 +180,7 @@ export class Applier {
       return;
     }
     this.#busy = false;
-    if (this.#halted === null) return;
+    if (this.#halted === null || this.#isHaltFinal) return;
     this.#halted = null;
     this.lacksOldRule = false;
     this.#retryMs = APPLY_AGAIN_MS;
@@ -164,14 +203,29 @@ export class Applier {
       this.#group.fatal(error);
       return;
     }
-    const reason = messageOf(error);
-    const halted = `the group is halted on this node at instance ${this.applied + 1}: ${reason}`;
-    if (halted !== this.#halted) this.#group.trace({ name: 'halted', level: 'error', fields: { reason: halted } });
-    this.#halted = halted;
+    if (this.#isHaltFinal) return;
+    if (error instanceof MalformedBytes) {
+      this.#haltFinally(this.applied + 1, error);
+      return;
+    }
     this.lacksOldRule = error instanceof OldRuleMissing;
-    this.#group.applyFailed(this.#halted, error instanceof RecordLost);
+    this.#group.applyFailed(this.#setHalted(this.applied + 1, messageOf(error)), error instanceof RecordLost);
     this.#retry = this.#group.clock.after(this.#retryMs, () => void this.#tryAgain());
     this.#retryMs = Math.min(this.#retryMs * 2, APPLY_AGAIN_MS_MAX);
+  }
+
+  #haltFinally(instance: InstanceId, error: MalformedBytes | ProtocolTooNew): void {
+    this.#isHaltFinal = true;
+    this.#retry?.cancel();
+    const reason = error instanceof MalformedBytes ? cannotDecode('the entry', error) : error.message;
+    this.#group.cannotRead(this.#setHalted(instance, reason));
+  }
+
+  #setHalted(instance: InstanceId, reason: string): string {
+    const halted = `the group is halted on this node at instance ${instance}: ${reason}`;
+    if (halted !== this.#halted) this.#group.trace({ name: 'halted', level: 'error', fields: { reason: halted } });
+    this.#halted = halted;
+    return halted;
   }
 
   async #tryAgain(): Promise<void> {

@@ -1,6 +1,7 @@
 // The record of a command that its proposer has run or refused: the changed rows and the outcome. Nodes apply it without deciding
 // anything again. For example, `[[["kv","stock",0]], 0, {"etag":"10.0"}]` removes the key `stock`, and answers with an ETag.
 
+import { isIndex } from '../../base/checks.js';
 import { type CommandOutcome, type FinalOutcome, REFUSAL_CODES, type RefusalCode } from '../outcome.js';
 import type { TableChanges } from '../tables/tables.js';
 
@@ -33,6 +34,19 @@ export function executionResultOf(changes: readonly TableChanges[], outcome: Fin
   return [changes, kind, result];
 }
 
+const KIND_MAX = Math.max(...Object.values(KIND));
+
+/** Returns whether parsed JSON has the shape of a result, with a known outcome. It doesn't look inside the rows. */
+export function isExecutionResult(result: unknown): result is ExecutionResult {
+  if (!Array.isArray(result) || !Array.isArray(result[0]) || !result[0].every(isTableChanges)) return false;
+  const kind: unknown = result[1];
+  return isIndex(kind, KIND_MAX + 1) && (kind !== KIND.refused || isIndex(result[2], REFUSAL_CODES.length));
+}
+
+function isTableChanges(changes: unknown): boolean {
+  return Array.isArray(changes) && typeof changes[0] === 'string' && changes.length % 2 === 1;
+}
+
 /** Returns the recorded outcome, or null for a repeated idempotency key, whose outcome the caller must look up. */
 export function recordedOutcomeOf([, kind, result, reason, details]: ExecutionResult): CommandOutcome | null {
   switch (kind) {
@@ -45,11 +59,7 @@ export function recordedOutcomeOf([, kind, result, reason, details]: ExecutionRe
     case KIND.briefRead:
       return { applied: true, result, isBrief: true, isRead: true };
     case KIND.refused: {
-      // A later version may have more codes.
-      const code = (REFUSAL_CODES[result as number] ?? 'command-rejected') as Exclude<
-        RefusalCode,
-        'idempotency-replayed'
-      >;
+      const code = REFUSAL_CODES[result as number] as Exclude<RefusalCode, 'idempotency-replayed'>;
       const refused = { applied: false, code, reason: String(reason) } as const;
       return details === undefined ? refused : { ...refused, details: details as Readonly<Record<string, unknown>> };
     }

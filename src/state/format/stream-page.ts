@@ -105,7 +105,7 @@ function readInstance(instance: InstanceId, reader: ByteReader, only: string | u
   const values: PlacedValue[] = [];
   while (reader.left > 0) {
     const place = reader.count();
-    const [value] = readStreamValues(reader.part(reader.count()), only);
+    const [value] = readStreamValues(reader.part(reader.count()), 1, only);
     if (value !== undefined) values.push(Object.assign(value, { place }));
   }
   return { instance, wallMs, checksum, values };

@@ -8,7 +8,7 @@ import { invariant } from '../../core/invariant.js';
 import type { Membership } from '../../core/membership.js';
 import { changedMembership, type MembershipChange } from '../../core/membership-change.js';
 import type { Value } from '../../core/value.js';
-import { MEMBERSHIP, readValue, touchesMembership } from '../format/batch.js';
+import { MEMBERSHIP, touchesMembership, unpackBatch } from '../format/batch.js';
 import type { Applied, ApplyContext } from '../state-machine.js';
 import { readSystemCommand, SystemMachine, shortText } from './system-machine.js';
 
@@ -37,11 +37,11 @@ const CHANGES = commands({
   recover: { ...basis, newGid: shortText, member: MEMBER },
 });
 
-/** Applies every change inside `value`, in order. Returns `before` itself when nothing changes. Never throws. */
+/** Applies every change inside `value`, in order. Returns `before` itself when nothing changes. Throws MalformedBytes. */
 export function membershipAfter(before: Membership, instance: InstanceId, value: Value): Membership {
   if (!touchesMembership(value.bytes)) return before;
   let membership = before;
-  for (const command of readValue(value.bytes).commands) {
+  for (const command of unpackBatch(value.bytes).commands) {
     const change = command.machine === MEMBERSHIP ? readSystemCommand<MembershipChange>(command, CHANGES) : null;
     if (change === null) continue;
     const after = changedMembership(membership, change, instance);

@@ -1,6 +1,7 @@
 // Encodes rows for the log and for snapshots. The members of a row are numbered, and only those that changed are written. With
 // the members `text` and `etag`, the changes `[1, "8.0"]` set the ETag and leave the text alone. A later release can append
 // members, whose default must be null, 0, false or an empty string, so that older rows keep their checksums.
+import { isIndex } from '../../base/checks.js';
 import { bytesOfText, sumOfText } from './text-bytes.js';
 
 /** A custom encoding for a member that isn't plain JSON, or that is large and usually changes only in part. */
@@ -114,13 +115,25 @@ export class RowFormat<Row extends object> {
     return changes;
   }
 
-  /** Applies the changes to `copy`, which is a copy of the former row. Ignores members that only a later release knows. */
+  /** Returns whether parsed JSON is a list of changes whose members and long strings all exist. */
+  accepts(changes: unknown, texts: readonly string[]): changes is Changes {
+    if (!Array.isArray(changes) || changes.length % 2 !== 0) return false;
+    const { length } = this.members;
+    for (let at = 0; at < changes.length; at += 2) {
+      const given = changes[at];
+      if (isIndex(given, length)) continue;
+      if (!Number.isInteger(given) || !isIndex(-given - 1, length) || !isIndex(changes[at + 1], texts.length))
+        return false;
+    }
+    return true;
+  }
+
+  /** Applies accepted changes to `copy`, which is a copy of the former row. */
   change(copy: Row, changes: Changes, texts: readonly string[] = []): Row {
     for (let at = 0; at + 1 < changes.length; at += 2) {
       const given = changes[at] as number;
       const index = given < 0 ? ~given : given;
-      const name = this.members[index];
-      if (name === undefined) continue;
+      const name = this.members[index] as keyof Row;
       const format = this.#formats[index];
       const written = given < 0 ? texts[changes[at + 1] as number] : changes[at + 1];
       copy[name] = (format === undefined ? written : format.read(copy[name], written)) as Row[typeof name];
@@ -154,13 +167,12 @@ export class RowFormat<Row extends object> {
     return true;
   }
 
-  /** Returns the changes by member name, for readers of the log. */
+  /** Returns accepted changes by member name, for readers of the log. */
   named(changes: Changes, texts: readonly string[] = []): Readonly<Record<string, unknown>> {
     const named: Record<string, unknown> = {};
     for (let at = 0; at + 1 < changes.length; at += 2) {
       const index = changes[at] as number;
-      const name = this.members[index < 0 ? ~index : index];
-      if (name === undefined) continue;
+      const name = this.members[index < 0 ? ~index : index] as string;
       const written = changes[at + 1];
       const format = this.#formats[index];
       if (index < 0) named[name] = texts[written as number];

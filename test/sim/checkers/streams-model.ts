@@ -2,7 +2,7 @@
 // each move as it's chosen. It shares only the formats of batches, moves and pages with src/state.
 import { isDeepStrictEqual } from 'node:util';
 import type { InstanceId, NodeId } from '../../../src/core/ids.js';
-import { pageIn, readValue, streamValuesIn } from '../../../src/state/format/batch.js';
+import { pageIn, streamValuesIn, unpackBatch } from '../../../src/state/format/batch.js';
 import { type IdRange, isHole, rangeOfPage, readPage } from '../../../src/state/format/stream-page.js';
 import type { StreamValue } from '../../../src/state/format/stream-values.js';
 import { readMove } from '../../../src/state/stream-archive.js';
@@ -347,7 +347,7 @@ export function homeOf({ copies, instance }: ModelValue, applied = Infinity): In
 
 /** Returns the most that a value of the log can take in a store, with its padding and the marker of a pause. */
 export function diskBytesOf(bytes: Uint8Array): number {
-  const { streamSizes } = readValue(bytes);
+  const { streamSizes } = unpackBatch(bytes);
   return streamSizes === null ? Math.ceil((bytes.length + 1024) / 512) * 512 : bytes.length + 100;
 }
 

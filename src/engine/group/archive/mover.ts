@@ -34,7 +34,8 @@
 // 3. A round ends at the retention's limits, even on a full store. Readers without a `streamPrefix` don't read pages, so they
 //    would lose instances that the retention promises them.
 // 4. A page only records a hole if all members lack those instances, or they were already trimmed. If a member that is down might
-//    have them, the round fails and is retried. Otherwise the trim after the move could delete the last copy.
+//    have them, the round fails and is retried. Otherwise the trim after the move could delete the last copy. A round
+//    also fails at an entry that this build can't decode, which therefore stays in the log.
 import { messageOf } from '../../../base/message-of.js';
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';

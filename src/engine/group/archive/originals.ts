@@ -20,13 +20,14 @@
 // doesn't matter if another node has recorded the hole first, because any page can be replaced with a better one.
 import type { InstanceId } from '../../../core/ids.js';
 import { pageIn } from '../../../state/format/batch.js';
-import { type IdRange, isHole, type Piece, rangeOfPage, readPage } from '../../../state/format/stream-page.js';
+import { type IdRange, isHole, type Piece, rangeOfPage } from '../../../state/format/stream-page.js';
 import type { PageRow } from '../../../state/stream-archive.js';
+import { readFailure } from '../../errors.js';
 import { clipRanges, type InstanceRange } from '../../log-store.js';
 import { common, rangeAt, without } from '../../ranges.js';
 import type { GroupComponents } from '../group-components.js';
 import type { StoredLog } from '../kept-log/stored-log.js';
-import { PIECE_MICROS, READ_BYTES, READ_INSTANCES, streamsIn } from './pieces.js';
+import { PIECE_MICROS, piecesIn, READ_BYTES, READ_INSTANCES, streamsToMove } from './pieces.js';
 
 /** What this component uses. */
 type Uses = Pick<GroupComponents, 'budget' | 'replicated'> & { readonly storedLog: StoredLog };
@@ -162,7 +163,7 @@ export class Originals {
     const { skipped } = this.#group.replicated.metadata;
     for await (const [number, entry] of this.#entries(skipped.numberOf(first), skipped.numberOf(end))) {
       const id = skipped.idOf(number);
-      const piece = entry === undefined ? { first: id, end: id + 1 } : streamsIn(entry, id);
+      const piece = entry === undefined ? { first: id, end: id + 1 } : streamsToMove(entry, id);
       if (isHole(piece) || piece.values.length > 0) yield piece;
     }
   }
@@ -172,23 +173,28 @@ export class Originals {
    * this node lacks.
    */
   async #oldPages(): Promise<readonly Source[]> {
-    const { storedLog } = this.#group;
+    const { replicated, storedLog } = this.#group;
     const sources: Source[] = [];
     for (const { first, end } of this.#readable(
       clipRanges(storedLog.ranges, { first: 0, end: storedLog.lastGap ?? 0 }),
     )) {
       for await (const [number, entry] of this.#entries(first, end)) {
-        const page = entry && pageIn(entry.value.bytes);
-        if (page !== undefined) sources.push({ ...rangeOfPage(page), read: (range) => this.#readPage(number, range) });
+        try {
+          const page = entry && pageIn(entry.value.bytes);
+          if (page !== undefined)
+            sources.push({ ...rangeOfPage(page), read: (range) => this.#readPage(number, range) });
+        } catch (error) {
+          throw readFailure(replicated.metadata.skipped.idOf(number), error);
+        }
       }
     }
     return sources;
   }
 
   async *#readPage(number: InstanceId, range: IdRange): AsyncGenerator<Piece, void> {
-    const [entry] = await this.#group.storedLog.read(number, 1, 1);
-    const page = entry && pageIn(entry.value.bytes);
-    yield* page === undefined ? [range] : readPage(page, range);
+    const { replicated, storedLog } = this.#group;
+    const [entry] = await storedLog.read(number, 1, 1);
+    yield* entry === undefined ? [range] : piecesIn(entry, replicated.metadata.skipped.idOf(number), range);
   }
 
   /** Yields each number with its entry from this node's store, or without one if that can't be read. */

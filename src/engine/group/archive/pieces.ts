@@ -1,12 +1,14 @@
 // Reads the values of streams from the log and from pages, as pieces. A piece is the unit of a page: the values of one instance,
 // or a hole (state/format/stream-page.ts). All positions are ids. mover.ts explains this folder.
+import { MalformedBytes } from '../../../base/bytes.js';
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
-import { batchWallMs, pageIn, streamValuesIn } from '../../../state/format/batch.js';
+import { batchWallMs, pageIn, streamValuesIn, unpackBatch } from '../../../state/format/batch.js';
 import { type IdRange, type Piece, readPage, type StreamInstance } from '../../../state/format/stream-page.js';
+import { LOG } from '../../../state/log.js';
 import type { PageRow } from '../../../state/stream-archive.js';
 import { STREAM } from '../../../state/stream-values.js';
-import { InstanceLost, lossOf } from '../../errors.js';
+import { InstanceLost, lossOf, readFailure } from '../../errors.js';
 import type { GroupComponents } from '../group-components.js';
 import type { KeptLog } from '../kept-log/kept-log.js';
 
@@ -18,10 +20,43 @@ export const READ_BYTES = 512 * 1024;
 /** Estimated CPU time to unpack an instance or a value, in microseconds. */
 export const PIECE_MICROS = 2;
 
-/** Returns the values of streams in an entry as a piece. `instance` is the entry's id. */
+/** Returns the values of streams in an entry as a piece. `instance` is the entry's id. Throws needs-upgrade. */
 export function streamsIn({ checksum, value: { bytes } }: Entry, instance: InstanceId): StreamInstance {
-  const values = streamValuesIn(bytes).map((value, place) => Object.assign(value, { place }));
-  return { instance, wallMs: batchWallMs(bytes), checksum, values };
+  try {
+    const values = streamValuesIn(bytes).map((value, place) => Object.assign(value, { place }));
+    return { instance, wallMs: batchWallMs(bytes), checksum, values };
+  } catch (error) {
+    throw readFailure(instance, error);
+  }
+}
+
+/**
+ * Like `streamsIn`, but decodes the whole entry, because a move lets the nodes delete it. In another format, it could have values
+ * of streams where this build doesn't look for them.
+ */
+export function streamsToMove(entry: Entry, instance: InstanceId): StreamInstance {
+  try {
+    unpackBatch(entry.value.bytes, LOG);
+  } catch (error) {
+    throw readFailure(instance, error);
+  }
+  return streamsIn(entry, instance);
+}
+
+/** Yields the pieces within a range of the page in an entry. `instance` is the entry's id. Throws needs-upgrade. */
+export function* piecesIn(
+  { value }: Entry,
+  instance: InstanceId,
+  range: IdRange,
+  only?: string,
+): Generator<Piece, void> {
+  try {
+    const page = pageIn(value.bytes);
+    if (page === undefined) throw new MalformedBytes('a move without its page');
+    yield* readPage(page, range, only);
+  } catch (error) {
+    throw readFailure(instance, error);
+  }
 }
 
 export class Pieces {
@@ -40,14 +75,12 @@ export class Pieces {
     const range = { first: Math.max(from, row.first), end: row.end };
     const entries = await keptLog.read(replicated.metadata.skipped.numberOf(row.instance), 1, 1).catch(lossOf);
     if (entries instanceof InstanceLost) return [range];
-    if (entries[0] === undefined) return null;
-    const page = pageIn(entries[0].value.bytes);
-    return page === undefined ? [range] : readPage(page, range, only);
+    return entries[0] === undefined ? null : piecesIn(entries[0], row.instance, range, only);
   }
 
   /**
    * Yields the instances in this range that have values of streams. A part that is lost or trimmed is a hole, unless the marks of
-   * the log show that it had no such values. Throws catching-up.
+   * the log show that it had no such values. Throws catching-up, needs-upgrade.
    */
   async *ofLog({ first, end }: IdRange): AsyncGenerator<Piece, void> {
     const { budget, keptLog, replicated } = this.#group;
@@ -66,7 +99,7 @@ export class Pieces {
       }
       for (const entry of entries) {
         if (budget.isOver) await budget.next();
-        const piece = streamsIn(entry, skipped.idOf(entry.instance));
+        const piece = streamsToMove(entry, skipped.idOf(entry.instance));
         budget.spend((1 + piece.values.length) * PIECE_MICROS);
         if (piece.values.length > 0) yield piece;
       }

@@ -10,7 +10,7 @@ import { messageOf } from '../../../base/message-of.js';
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
 import { outcomeOf } from '../../../state/execution.js';
-import { readValue } from '../../../state/format/batch.js';
+import { unpackBatch } from '../../../state/format/batch.js';
 import { readSections } from '../../../state/format/sections.js';
 import { GroupMetadata } from '../../../state/metadata/group-metadata.js';
 import type { ReplayContext } from '../../../state/replay-context.js';
@@ -147,7 +147,7 @@ export class Shadows {
   async #apply(state: ShadowState, { instance, value }: Entry, slices: Slices): Promise<void> {
     const timeMs = this.#replay?.timeMsOf(instance);
     if (timeMs === undefined) throw new Error(`the state was replaced after instance ${instance}`);
-    const { commands, wallMs } = readValue(value.bytes);
+    const { commands, wallMs } = unpackBatch(value.bytes);
     for (const [index, command] of commands.entries()) {
       if (slices.isOver()) await slices.next();
       const machine = state.machines.get(command.machine);

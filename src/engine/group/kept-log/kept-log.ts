@@ -30,6 +30,7 @@
 // 4. Before instances that streams need count as trimmed or lost, this node catches up with the group. An outdated state doesn't
 //    know that their values were moved into pages, so it would report them as gone, and delete its own copies too early.
 // 5. A node answers other members from its own store only, so requests never go around in a circle.
+import { MalformedBytes } from '../../../base/bytes.js';
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, NodeId } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
@@ -465,13 +466,22 @@ export class KeptLog {
   async proveOpenVote(through: InstanceId): Promise<void> {
     const { logFetcher, storedLog } = this.#group;
     const vote = await storedLog.readOpenVote().catch(onStoreFailure(undefined));
-    if (vote === undefined || vote.instance > through || streamValuesIn(vote.value.bytes).length === 0) return;
+    if (vote === undefined || vote.instance > through || !mayHaveStreamValues(vote.value.bytes)) return;
     for (const peer of logFetcher.members) {
       const reply = await logFetcher.ask(peer, vote.instance, 1);
       const checksum = reply?.entries[0]?.checksum ?? reply?.movedChecksum ?? null;
       if (checksum === vote.checksum) storedLog.wasChosen(vote);
       if (checksum !== null) return;
     }
+  }
+}
+
+function mayHaveStreamValues(bytes: Uint8Array): boolean {
+  try {
+    return streamValuesIn(bytes).length > 0;
+  } catch (error) {
+    if (error instanceof MalformedBytes) return true;
+    throw error;
   }
 }
 

@@ -4,10 +4,11 @@
 // instance 150. It never applies instance 100, so it proposes the command again, and the copy is refused as `duplicate`. That
 // proves that the command was decided, but not where or with which result. So this class searches the kept log for the first
 // copy, and reports as much of the outcome as the log has.
+import { MalformedBytes } from '../../../base/bytes.js';
 import type { Entry } from '../../../core/effects.js';
 import type { InstanceId, Millis } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
-import { readValue } from '../../../state/format/batch.js';
+import { unpackBatch } from '../../../state/format/batch.js';
 import type { Command } from '../../../state/format/command.js';
 import { recordedOutcomeOf } from '../../../state/format/execution-result.js';
 import { LOG } from '../../../state/log.js';
@@ -144,7 +145,7 @@ export class MissedResults {
     const { refusals } = replicated.metadata;
     // The state no longer knows which commands of this instance were refused, so all of them would look applied.
     if (instance < refusals.forgottenBefore) return;
-    for (const [index, command] of readValue(value.bytes, LOG).commands.entries()) {
+    for (const [index, command] of commandsIn(value.bytes).entries()) {
       const { sequence } = command.id;
       if (command.id.origin !== origin || found.has(sequence)) continue;
       const outcome = this.#outcomeOf(command, refusals.find(instance, index));
@@ -163,6 +164,16 @@ export class MissedResults {
     }
     if (machine === LOG) return { applied: true, result: null };
     return this.#group.replicated.databases.names.has(machine) ? WITHOUT_ANSWER : WITHOUT_RESULT;
+  }
+}
+
+/** A value that can't be decoded counts as trimmed: its callers are told that their results are no longer known. */
+function commandsIn(bytes: Uint8Array): readonly Command[] {
+  try {
+    return unpackBatch(bytes, LOG).commands;
+  } catch (error) {
+    if (error instanceof MalformedBytes) return [];
+    throw error;
   }
 }
 
