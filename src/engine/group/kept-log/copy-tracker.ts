@@ -20,7 +20,7 @@
 // 3. A node that reports a copy that counts starts its own decision over, because the peer might be relying on it by now.
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import { isLeaving, isOutgoing, type Membership, memberOf, quorumOf, votersOf } from '../../../core/membership.js';
-import { clipRanges, type InstanceRange } from '../../log-store.js';
+import { clipRanges, fieldOf, type InstanceRange } from '../../log-store.js';
 import type { StoredReport, StoredRequest } from '../../messages.js';
 import { common, without } from '../../ranges.js';
 import type { ReadyCheck } from '../../views.js';
@@ -357,7 +357,7 @@ export class CopyTracker {
 
   /** Called at start. */
   loaded(variables: ReadonlyMap<string, string>): void {
-    this.#isHandingOver = JSON.parse(variables.get(HANDOVER_VARIABLE) ?? '{}').isUnfinished === true;
+    this.#isHandingOver = fieldOf(variables, HANDOVER_VARIABLE, 'isUnfinished', false);
   }
 
   /**

@@ -7,13 +7,13 @@
 //
 // An undecided vote was the node's newest record when it installed a checkpoint. See stored-log.ts for why it's kept.
 import type { InstanceId } from '../../../core/ids.js';
-import type { InstanceRange, VariableWrite } from '../../log-store.js';
+import { fieldOf, type InstanceRange, type VariableWrite } from '../../log-store.js';
 
 const HOLES_VARIABLE = 'holes';
 const VOTES_VARIABLE = 'undecided';
 
 export function holesIn(variables: ReadonlyMap<string, string>): readonly InstanceRange[] {
-  return rangesIn(variables.get(HOLES_VARIABLE));
+  return fieldOf(variables, HOLES_VARIABLE, 'ranges', []);
 }
 
 export function holesVariable(ranges: readonly InstanceRange[]): VariableWrite {
@@ -21,15 +21,11 @@ export function holesVariable(ranges: readonly InstanceRange[]): VariableWrite {
 }
 
 export function undecidedIn(variables: ReadonlyMap<string, string>): readonly InstanceRange[] {
-  return rangesIn(variables.get(VOTES_VARIABLE));
+  return fieldOf(variables, VOTES_VARIABLE, 'ranges', []);
 }
 
 export function undecidedVariable(ranges: readonly InstanceRange[]): VariableWrite {
   return variableOf(VOTES_VARIABLE, ranges);
-}
-
-function rangesIn(json = '{}'): readonly InstanceRange[] {
-  return JSON.parse(json).ranges ?? [];
 }
 
 /** `version` is -1 because no instance sets these variables. At start, a version beyond the log's end is a sign of lost votes. */

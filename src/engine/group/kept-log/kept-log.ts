@@ -40,7 +40,7 @@ import { isHole, readPage } from '../../../state/format/stream-page.js';
 import type { LogMark } from '../../../state/metadata/log-marks.js';
 import type { ReplicatedState } from '../../../state/replicated-state.js';
 import { InstanceLost, nullIfRefused, PaxmeshError } from '../../errors.js';
-import { clipRanges, type InstanceRange, type VariableWrite } from '../../log-store.js';
+import { clipRanges, fieldOf, type InstanceRange, type VariableWrite } from '../../log-store.js';
 import type { LogRequest } from '../../messages.js';
 import { describeRange, END_OF_LOG, rangeAt, rangesOf, unionOf, without } from '../../ranges.js';
 import { sleep } from '../../sleep.js';
@@ -74,8 +74,8 @@ interface Forgotten {
 
 /** Returns what FORGOTTEN_VARIABLE records. Without the variable, nothing has expired. */
 export function forgottenIn(variables: ReadonlyMap<string, string>): Forgotten {
-  const { before = 0, asOf = -1 } = JSON.parse(variables.get(FORGOTTEN_VARIABLE) ?? '{}');
-  return { before, asOf };
+  const { asOf = -1 } = JSON.parse(variables.get(FORGOTTEN_VARIABLE) ?? '{}');
+  return { before: fieldOf(variables, FORGOTTEN_VARIABLE, 'before', 0), asOf };
 }
 
 type ReadBounds = Pick<LogBounds, 'firstKept' | 'firstRetained' | 'firstValue'>;
