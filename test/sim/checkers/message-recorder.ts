@@ -1,11 +1,13 @@
 // Receives all messages between nodes. They are part of the checksum and the transcript of a run, and the checkers see them.
 import type { GroupId, NodeId } from '../../../src/core/ids.js';
+import type { Value } from '../../../src/core/value.js';
 import { isEngineMessage, isNodeMessage, type PeerMessage } from '../../../src/engine/messages.js';
 import type { Frame } from '../../simulated/transport.js';
 import type { VirtualTime } from '../../simulated/virtual-time.js';
 import { describe, type RunTrace } from '../trace.js';
 import { demand } from '../violation.js';
 import type { DiskView } from '../world/disk.js';
+import { mustDecode } from './decodable.js';
 import type { GroupChecker } from './log-model.js';
 import type { TransferChecker } from './transfer-checker.js';
 
@@ -22,6 +24,8 @@ export interface MessageRecorderOptions {
 
 export class MessageRecorder {
   readonly #options: MessageRecorderOptions;
+  /** A value is sent to each voter, but only needs one check. */
+  #lastProposed: Value | null = null;
 
   constructor(options: MessageRecorderOptions) {
     this.#options = options;
@@ -38,6 +42,10 @@ export class MessageRecorder {
     if (message.type === 'block-request' && message.bytes > 0)
       transfers.onRequest(from, to, group, message.instance, time.now);
     if (message.type === 'block') transfers.onBlock(from, to, group, message.instance, time.now);
+    if (message.type === 'accept' && message.value !== this.#lastProposed) {
+      mustDecode(message.value);
+      this.#lastProposed = message.value;
+    }
     const checker = checkers.get(group);
     if (message.type === 'progress' && message.state !== null && !hadWrongState(from)) {
       checker?.onStateSum(from, message.state.instance, message.state.sum);
