@@ -13,11 +13,12 @@ import {
   type PlannedGroup,
   planConversion,
 } from '../migrations/unnumbered/stores.js';
+import { readMembers } from '../node/config/parsers.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
 import { nameOf } from '../state/system/groups.js';
 import { checkTarget, createStore } from '../store/open-store.js';
 import { type Command, CommandFailed, parse, print, printable, UsageError } from './command.js';
-import { checkStopped, newUrlIn, reading, type StoreAddress, storesIn } from './stopped-stores.js';
+import { checkStopped, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
 
 export const convert: Command = {
@@ -38,7 +39,7 @@ Backups need no such step, because paxmesh restore converts them.`,
       value: 'STORE',
       help: 'an old store: embedded:DIR or ID=redis://…; can be repeated',
     },
-    'url-advertised': { type: 'string', value: 'URL', help: 'the new http://host:port of the node, if it has moved' },
+    members: { type: 'string', value: 'LIST', help: 'the voters as a=http://10.0.0.1:7001,b=…, if any have moved' },
     'allow-unsafe-store': { type: 'boolean', default: false, help: 'accept a store that can lose acknowledged writes' },
   },
   examples: [
@@ -55,8 +56,11 @@ Backups need no such step, because paxmesh restore converts them.`,
     if (from.length === 0) throw new UsageError('the old stores are missing; add --from STORE for each');
     if (from.some(({ node, address }) => address === target.store && node === target.node))
       throw new UsageError('--store must be a new store, because the old ones are kept');
+    const members = readMembers(values['members'] as string | undefined);
+    if (members.length > 0 && !members.some(({ id }) => id === target.node))
+      throw new UsageError(`--members must include ${target.node}`);
     const newGid = () => randomBytes(8).toString('hex');
-    const options = { self: target.node, url: newUrlIn(values), atMs: Date.now(), newGid, features: FEATURES };
+    const options = { self: target.node, members, atMs: Date.now(), newGid, features: FEATURES };
     const { groups, membership } = await reading(
       from,
       () => undefined,
@@ -77,7 +81,7 @@ Backups need no such step, because paxmesh restore converts them.`,
 };
 
 async function mustBeUnnumbered({ store }: Source, { name }: StoreAddress): Promise<void> {
-  const { refusal, current } = await formatsOf(store);
+  const { refusal, current } = await formatsOf(store, FEATURES);
   if (refusal !== null) throw new CommandFailed(`${name} ${refusal}`);
   if (current !== null) throw new CommandFailed(`${name} already has the current format, and needs no conversion`);
 }

@@ -1,6 +1,7 @@
 // Turns the groups in the stores of survivors into a new cluster of one node: see recover-group.ts. No other member
 // may be running, so this first checks the stores' locks, Redis and the addresses of all members.
 import { randomBytes } from 'node:crypto';
+import { httpOrigin } from '../engine/http-origin.js';
 import { type GroupWrites, type LogStore, type StoreWrite, WHOLE_STORE } from '../engine/log-store.js';
 import { continueGroup } from '../engine/offline/continue-group.js';
 import {
@@ -19,7 +20,7 @@ import { storeCheck } from '../node/store-check.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
 import { createStore, type StoreCheck } from '../store/open-store.js';
 import { type Command, CommandFailed, parse, print, UsageError } from './command.js';
-import { checkStopped, newUrlIn, reading, type StoreAddress, storesIn } from './stopped-stores.js';
+import { checkStopped, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
 
 const INTERRUPTED = 'paxmesh recover has filled this store only in part; empty it, and run the command again';
@@ -102,7 +103,9 @@ That happens immediately, without a preview, so make sure that --store names the
 };
 
 function wantedIn({ values, lists }: Omit<ReturnType<typeof parse>, 'words'>): Wanted {
-  const url = newUrlIn(values);
+  const address = values['url-advertised'];
+  const url = address === undefined ? null : httpOrigin(String(address));
+  if (address !== undefined && url === null) throw new UsageError('--url-advertised must be http://host:port');
   const isCopy = values['copy'] === true;
   const group = values['group'] === undefined ? null : String(values['group']);
   if (group === MAIN) throw new UsageError('no group can continue without main; remove --group to recover all');

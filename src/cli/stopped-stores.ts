@@ -1,14 +1,12 @@
 // Reads the stores of stopped nodes, for `recover` and `convert`.
 import type { NodeId } from '../core/ids.js';
-import { httpOrigin } from '../engine/http-origin.js';
 import type { LogStore } from '../engine/log-store.js';
 import type { Source } from '../engine/offline/gather-groups.js';
 import type { GroupRecovery } from '../engine/offline/recover-group.js';
 import { mustNotBeHalfConverted } from '../migrations/unnumbered/stores.js';
-import type { OptionValues } from '../node/config/arguments.js';
 import { nodeAt } from '../node/discovery.js';
 import { createStore, type StoreCheck } from '../store/open-store.js';
-import { CommandFailed, UsageError } from './command.js';
+import { CommandFailed } from './command.js';
 
 export interface StoreAddress {
   readonly node: NodeId;
@@ -25,13 +23,6 @@ export function storesIn(from: readonly string[], node: NodeId): readonly StoreA
       const [, owner = node, address = given] = /^([\w-]+)=(.+)$/.exec(given) ?? [];
       return { node: owner, address, name: `store ${at + 1} of --from` };
     });
-}
-
-/** Reads the option --url-advertised. */
-export function newUrlIn({ 'url-advertised': address }: OptionValues): string | null {
-  const url = address === undefined ? null : httpOrigin(String(address));
-  if (address !== undefined && url === null) throw new UsageError('--url-advertised must be http://host:port');
-  return url;
 }
 
 /** Opens stores for reading only. */

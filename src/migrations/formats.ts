@@ -13,19 +13,26 @@
 // builds on a state without them, and there is no state that has both.
 import { MalformedBytes } from '../base/bytes.js';
 import type { InstanceId } from '../core/ids.js';
-import { checkValue } from '../state/format/check-value.js';
+import type { StateFeature } from '../state/built-in-machine.js';
+import { protocolOf, unpackBatch } from '../state/format/batch.js';
 import { readLines } from '../state/format/json-lines.js';
-import { mustKnow } from '../state/format/protocol.js';
+import { mustKnow, unknownFormat } from '../state/format/protocol.js';
 import { readSections } from '../state/format/sections.js';
 import { METADATA } from '../state/snapshot/group-snapshot.js';
+import { TableState } from '../state/table-state.js';
 import { convertedRecovery, unpackUnnumbered } from './unnumbered/batch.js';
 
 /** Collects the formats of a store's or a backup's parts, and remembers where each format first occurs. */
-export class Formats {
+export class FoundFormats {
   /** Describes the first part that only the current format reads, such as "instance 7 of group main". */
   current: string | null = null;
   unnumbered: string | null = null;
   unknown: string | null = null;
+  readonly #tables: TableState;
+
+  constructor(features: readonly StateFeature[]) {
+    this.#tables = new TableState(features);
+  }
 
   get isCurrent(): boolean {
     return this.unnumbered === null && this.unknown === null;
@@ -34,16 +41,19 @@ export class Formats {
   /** Returns why neither a node nor a conversion can read everything, to follow the name of the store or backup, or null. */
   get refusal(): string | null {
     const { current, unnumbered, unknown } = this;
-    if (unknown !== null)
-      return `has a format that this version of paxmesh can't read (${unknown}); use the build that wrote it`;
+    if (unknown !== null) return unknownFormat(unknown);
     if (current === null || unnumbered === null) return null;
     return `needs two formats, because a build of protocol 1 wrote ${current} without reading ${unnumbered}, which has the format before it; use another node's store, or a backup from before that upgrade`;
   }
 
   /** Throws ProtocolTooNew. */
   addValue(group: string, instance: InstanceId, bytes: Uint8Array): void {
-    mustKnow(bytes[0] ?? 0);
-    const isCurrent = decodes(() => checkValue(bytes).commands.every((command) => convertedRecovery(command) === null));
+    mustKnow(protocolOf(bytes));
+    const isCurrent = decodes(() => {
+      const value = unpackBatch(bytes);
+      this.#tables.checkRows(value);
+      return value.commands.every((command) => convertedRecovery(command) === null);
+    });
     if (isCurrent && this.current !== null) return;
     const isUnnumbered = decodes(() => Boolean(unpackUnnumbered(bytes)));
     // Plain values and most commands are the same in both formats.

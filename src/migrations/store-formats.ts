@@ -5,10 +5,11 @@ import { holesIn } from '../engine/group/kept-log/gaps.js';
 import { checkpointOf, readBlocks } from '../engine/group/log/checkpoint.js';
 import { clipRanges, DELETED, type InstanceRange, type LogStore, protocolIn } from '../engine/log-store.js';
 import { without } from '../engine/ranges.js';
+import type { StateFeature } from '../state/built-in-machine.js';
 import { mustKnow } from '../state/format/protocol.js';
 import { SnapshotDamaged } from '../state/format/sections.js';
 import { nameOf } from '../state/system/groups.js';
-import { Formats } from './formats.js';
+import { FoundFormats } from './formats.js';
 
 const READ_RECORDS = 1000;
 const READ_BYTES = 4 * 1024 * 1024;
@@ -19,8 +20,8 @@ const READ_BYTES = 4 * 1024 * 1024;
 const OLD_LOG_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Damaged parts are skipped, because a node repairs those. Throws ProtocolTooNew. */
-export async function formatsOf(store: LogStore): Promise<Formats> {
-  const formats = new Formats();
+export async function formatsOf(store: LogStore, features: readonly StateFeature[]): Promise<FoundFormats> {
+  const formats = new FoundFormats(features);
   const groups = await store.groups();
   // A later protocol may have changed anything else.
   for (const group of groups) mustKnow(protocolIn(await store.variables(group)));
@@ -28,7 +29,7 @@ export async function formatsOf(store: LogStore): Promise<Formats> {
   return formats;
 }
 
-async function addGroup(formats: Formats, store: LogStore, group: GroupId): Promise<void> {
+async function addGroup(formats: FoundFormats, store: LogStore, group: GroupId): Promise<void> {
   const { variables, detached = [], firstKept, last, damage } = await store.load(group, Number.MAX_SAFE_INTEGER);
   if (variables.has(DELETED)) return;
   const checkpoint = checkpointOf(variables);
@@ -51,7 +52,7 @@ async function addGroup(formats: Formats, store: LogStore, group: GroupId): Prom
 }
 
 async function addLog(
-  formats: Formats,
+  formats: FoundFormats,
   store: LogStore,
   group: GroupId,
   ranges: readonly InstanceRange[],

@@ -1,7 +1,7 @@
 // Reads a backup to its end before a restore writes anything, so that a restore only succeeds if a node can start from it.
 import { checkState } from '../engine/offline/check-state.js';
 import { FEATURES } from '../features/index.js';
-import { Formats } from '../migrations/formats.js';
+import { FoundFormats } from '../migrations/formats.js';
 import { type BackupSource, type ConvertedBackup, convertBackup } from '../migrations/unnumbered/backup.js';
 import { SnapshotDamaged } from '../state/format/sections.js';
 import { type BackupSummary, type BackupValues, checkBackup } from '../state/snapshot/backup-format.js';
@@ -13,7 +13,7 @@ export interface ReadableBackup extends ConvertedBackup {
 
 /** Converts a backup of an older format. Throws SnapshotDamaged, NotConvertible and ProtocolTooNew. */
 export async function readableBackup(given: BackupSource): Promise<ReadableBackup> {
-  const formats = new Formats();
+  const formats = new FoundFormats(FEATURES);
   const addValues = ({ group, from, values }: BackupValues): void => {
     for (const [at, { bytes }] of values.entries()) formats.addValue(group, from + at, bytes);
   };

@@ -6,6 +6,7 @@ import { type Membership, votersOf } from '../core/membership.js';
 import { StoreUnusable } from '../engine/errors.js';
 import type { LogStore } from '../engine/log-store.js';
 import { MEMBERSHIP_VARIABLE } from '../engine/offline/new-cluster.js';
+import { FEATURES } from '../features/index.js';
 import { formatsOf } from '../migrations/store-formats.js';
 import { ProtocolTooNew } from '../state/format/protocol.js';
 import { MAIN } from '../state/system/groups.js';
@@ -14,7 +15,7 @@ import type { StoreCheck } from '../store/open-store.js';
 /** `stores` has the address of the store of `node`, and in a pool those of the other nodes. */
 export function storeCheck(node: NodeId, stores: ReadonlyMap<NodeId, string>): StoreCheck {
   return async (store, label) => {
-    const formats = await formatsOf(store).catch((cause: unknown) => {
+    const formats = await formatsOf(store, FEATURES).catch((cause: unknown) => {
       throw cause instanceof ProtocolTooNew ? new StoreUnusable(cause.message, { cause }) : cause;
     });
     if (formats.isCurrent) return;

@@ -5,7 +5,7 @@ import { asBuffer, ByteReader, MalformedBytes } from '../../base/bytes.js';
 import type { Millis } from '../../core/ids.js';
 import { GROUPS } from '../../state/format/batch.js';
 import { type Command, ENCODINGS } from '../../state/format/command.js';
-import { readStreamValues, type StreamValue } from '../../state/format/stream-values.js';
+import type { StreamValue } from '../../state/format/stream-values.js';
 import { jsonDraft } from '../../state/state-machine.js';
 
 /** The changes in one table, as pairs of a row's name and its changes. Only the tables of a job queue have an owner. */
@@ -29,6 +29,8 @@ const BATCH_FLAGS_MAX = 3;
 /** The flag 1024 had no field, and no effect once its command was in the log. */
 const HAS = { key: 4, ifMaster: 8, client: 16, release: 32, digest: 64, result: 128, condition: 256, wait: 512 };
 const HAS_VERSION = 2048;
+/** Shares a byte with the encoding of a stream value. */
+const IS_DELETED = 4;
 
 /** Throws MalformedBytes. */
 export function unpackUnnumbered(bytes: Uint8Array): UnnumberedBatch {
@@ -89,6 +91,28 @@ function readCommand(reader: ByteReader, names: readonly string[]): { command: C
   return { command, hasResult };
 }
 
+function readStreamValues(reader: ByteReader): readonly StreamValue[] {
+  const values: StreamValue[] = [];
+  while (reader.left > 0) {
+    const [stream, index, revision, flags] = [reader.string(), reader.count(), reader.varint(), reader.u8()];
+    const [encoding, deleted] = [ENCODINGS[flags & ~IS_DELETED], (flags & IS_DELETED) !== 0];
+    if (encoding === undefined) throw new MalformedBytes('a value with an unknown encoding');
+    const instances = readList(reader, () => reader.varint());
+    const earlier = instances.length === 0 ? null : instances;
+    values.push({
+      stream,
+      index,
+      revision,
+      encoding,
+      deleted,
+      earlier,
+      bytes: reader.view(reader.count()),
+      metadataJson: null,
+    });
+  }
+  return values;
+}
+
 function readResults(json: string, count: number): readonly Result[] {
   let results: unknown;
   try {
@@ -102,7 +126,9 @@ function readResults(json: string, count: number): readonly Result[] {
 }
 
 export function isOwnedChanges(changes: unknown): changes is OwnedChanges {
-  return Array.isArray(changes) && typeof changes[1] === 'string' && changes.length % 2 === 0;
+  if (!Array.isArray(changes) || typeof changes[1] !== 'string' || changes.length % 2 === 1) return false;
+  // Even older builds kept the values of streams in this table. They would be lost, because readers don't look there.
+  return changes[0] !== 'streamValue';
 }
 
 function readList<Item>(reader: ByteReader, readItem: () => Item): readonly Item[] {

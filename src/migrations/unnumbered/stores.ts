@@ -17,7 +17,7 @@
 import { crc32 } from 'node:zlib';
 import { CHECKSUM_START } from '../../core/checksum.js';
 import type { GroupId, InstanceId, NodeId } from '../../core/ids.js';
-import { isLeaving, type Member, type Membership, quorumOf, votersOf } from '../../core/membership.js';
+import { type Member, type Membership, quorumOf, votersOf, withoutLeaving } from '../../core/membership.js';
 import type { Value } from '../../core/value.js';
 import { StoreUnusable } from '../../engine/errors.js';
 import { holesVariable } from '../../engine/group/kept-log/gaps.js';
@@ -45,6 +45,7 @@ import {
 import { type Gathered, listedGroups, planGathering, type Source } from '../../engine/offline/gather-groups.js';
 import { founderPlacementWrites, newClusterAfter, variable } from '../../engine/offline/new-cluster.js';
 import type { RecoveryOptions } from '../../engine/offline/recover-group.js';
+import type { PeerAddress } from '../../engine/ports.js';
 import { describeRange, unionOf, without } from '../../engine/ranges.js';
 import type { StateFeature } from '../../state/built-in-machine.js';
 import { packBatch } from '../../state/format/batch.js';
@@ -64,7 +65,9 @@ type Target = Pick<LogStore, 'commit' | 'putBlock'>;
 /** A target for the trial run, which finds whatever prevents the conversion before anything is written. */
 const NOWHERE: Target = { commit: async () => {}, putBlock: async () => {} };
 
-export interface ConversionOptions extends Pick<RecoveryOptions, 'self' | 'url' | 'atMs'> {
+export interface ConversionOptions extends Pick<RecoveryOptions, 'self' | 'atMs'> {
+  /** The members of the new cluster, including `self`. If it's empty, the old voters continue at their addresses. */
+  readonly members: readonly PeerAddress[];
   readonly newGid: () => string;
   readonly features: readonly StateFeature[];
 }
@@ -76,7 +79,8 @@ export interface PlannedGroup extends Gathered {
 
 /** Converts everything without writing it. Throws NotConvertible, NotRecoverable and SnapshotDamaged. */
 export async function planConversion(sources: readonly Source[], options: ConversionOptions): Promise<PlannedGroup[]> {
-  const { self, url, atMs, newGid, features } = options;
+  const { self, members, atMs, newGid, features } = options;
+  const url = members.find(({ id }) => id === self)?.url ?? null;
   const skipped: string[] = [];
   const found = await planGathering(
     sources,
@@ -169,7 +173,7 @@ export async function convertInto(
   store: LogStore,
   storeId: string,
   groups: readonly Gathered[],
-  { self, atMs, features }: ConversionOptions,
+  { self, members, atMs, features }: ConversionOptions,
   beforeEnd: () => Promise<void>,
 ): Promise<Membership> {
   const marks = (plan: number | null): GroupWrites[] => [
@@ -186,7 +190,8 @@ export async function convertInto(
     await store.load(group);
     const { next, checksum, variables } = await copyConverted(gathered, store, features, self);
     // The other groups get their members from `main`.
-    const others = votersOf(before).filter(({ id }) => group === MAIN && id !== self && !isLeaving(before, id));
+    const voters = members.length > 0 ? members : votersOf(withoutLeaving(before));
+    const others = voters.filter(({ id }) => group === MAIN && id !== self);
     const founder = { ...(after.members[0] as Member), store: storeId };
     const cluster = { gid: after.gid as string, founder, others, atMs };
     const { writes, membership } = newClusterAfter({ next, checksum, membership: before }, cluster, ballot);
