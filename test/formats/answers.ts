@@ -42,8 +42,9 @@ export interface Comparison {
   readonly except?: RegExp;
 }
 
-/** Fields that depend on the node, its history or the time, and the wording of errors. */
-const VARYING = ['gid', 'checksum', 'cursor', 'lagMs', 'lastChosen', 'overdueMs', 'type', 'title'];
+/** Fields that depend on the node, its history or the time. */
+const VARYING = ['gid', 'checksum', 'cursor', 'lagMs', 'lastChosen', 'overdueMs'];
+const WORDING = ['title', 'detail', 'reason'];
 /** The fields of a group's status that belong to its state. */
 const GROUP_FIELDS = ['group', 'halted', 'machineVersions', 'machineActivity', 'movedBytes'];
 /** Fields that belong to the app, and are compared as they are. */
@@ -63,7 +64,7 @@ const BUILT_IN = /^(?:\$.*|kv|lock|consumer|job)$/;
 /** A request for `limit` instances gets all of them, even if the node needs several pages. */
 export async function send(url: string, request: Request): Promise<Exchange> {
   const exchange = await sendOnce(url, request);
-  const [, start, from, limit] = /^(.*\/instances\?)from=(\d+)&limit=(\d+)$/.exec(request.line) ?? [];
+  const [, start, from, limit] = /^(.*\/instances\?.*)from=(\d+)&limit=(\d+)$/.exec(request.line) ?? [];
   const page = exchange.answer as { items?: unknown[]; next: number };
   const left = Number(from) + Number(limit) - page.next;
   if (start === undefined || !page.items?.length || left <= 0) return exchange;
@@ -149,7 +150,8 @@ function comparable({ line, status, answer }: Exchange, end: number, { isNewHist
     const fields = Object.fromEntries(entries);
     for (const key of [...VARYING, ...(isUnnumbered ? SINCE_UNNUMBERED : [])]) delete fields[key];
     if (isGroup && 'group' in fields) for (const key in fields) if (!GROUP_FIELDS.includes(key)) delete fields[key];
-    if (fields.code !== 'command-rejected') delete fields.detail;
+    // The wording of an error can change, unless it comes from the app.
+    if ('code' in fields && fields.code !== 'command-rejected') for (const key of WORDING) delete fields[key];
     if (isNewHistory && Array.isArray(fields.values))
       fields.values = fields.values.filter(({ machine }: { machine: string }) => !BUILT_IN.test(machine));
     // Whatever was committed after the sample was opened has another position and time in each run.

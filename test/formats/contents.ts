@@ -18,8 +18,10 @@ interface Answer {
   readonly firstKept: number;
   readonly movedBytes: number;
   readonly fence: number;
+  readonly version: number;
   readonly cursor: string;
   readonly token: string;
+  readonly store: { readonly available: boolean };
   readonly machineActivity: Readonly<Record<string, { readonly pendingEvents: number }>>;
   readonly items: readonly { readonly name: string }[];
   readonly groups: readonly { readonly group: string }[];
@@ -85,7 +87,8 @@ export class SampleWriter {
       for (const name of MACHINES) parts.push(`machines/${name}?query=${encodeURIComponent('{"type":"all"}')}`);
       paths.push(...parts.map((part) => `${base}/${part}`));
     }
-    for (const { headers } of this.#repeatable) paths.push(`${G}/proposals/${headers?.['idempotency-key']}`);
+    for (const { headers } of this.#repeatable)
+      paths.push(`${G}/proposals/${encodeURIComponent(headers?.['idempotency-key'] ?? '')}`);
     return [...paths.map((path) => ({ line: `GET ${path}` })), ...this.reads];
   }
 
@@ -125,6 +128,26 @@ export async function fill(writer: SampleWriter, round: 'early' | 'late'): Promi
     await step(writer, round);
 }
 
+/** Writes streams and garbage, and shortens the log until the live values of the streams are only in the archive. */
+export async function fillArchive(writer: SampleWriter, checkpoint: () => Promise<void>): Promise<void> {
+  await fillStreams(writer, 'moved');
+  for (const value of [1, 2, 3]) await writer.call(`POST ${G}/streams/moved/shortened`, value);
+  await writer.call(`PUT ${G}/consumers/of-moved`, { streamPrefix: 'moved/long' });
+  await writer.consume('of-moved', 3);
+  await writer.call(`PUT ${G}/consumers/overtaken`, { streamPrefix: 'moved/deleted' });
+  const { lastChosen } = await writer.call(`GET ${G}`);
+  for (let count = 0; count < 20; count++) await writer.call(`POST ${G}/proposals`, '.'.repeat(100_000));
+  await writer.call(`PATCH ${G}/retention`, { keepBytes: 1024 * 1024 });
+  await eventually('the streams were moved', async () => {
+    await checkpoint();
+    const { movedBytes, firstKept } = await writer.call(`GET ${G}`);
+    return movedBytes > 0 && firstKept > lastChosen;
+  });
+  // The rest of the log must stay, even on a full store.
+  await writer.call(`PATCH ${G}/retention`, { keepBytes: 1024 * 1024 * 1024, trimming: 'paused' });
+  writer.reads.push({ line: `GET ${G}/instances?streamPrefix=moved/&from=0&limit=${lastChosen + 1}` });
+}
+
 async function fillKeys(writer: SampleWriter, round: string): Promise<void> {
   const kv = `${G}/kv/${round}`;
   await writer.call(`PUT ${kv}/user`, { name: 'Zoë', age: 36 }, { 'idempotency-key': `${round}-put` });
@@ -146,6 +169,13 @@ async function fillKeys(writer: SampleWriter, round: string): Promise<void> {
   await writer.call(`POST ${G}/proposals`, 'AP8=', BYTES);
   await writer.call(`DELETE ${G}/proposals/${round}-canceled`);
   await writer.call(`PUT ${kv}/canceled`, 1, { 'idempotency-key': `${round}-canceled` }, 'cancelled');
+  if (writer.isUnnumbered) return;
+  for (const number of [0, 1, 2]) {
+    const release = { 'idempotency-release': `${round}-shop/${Math.min(number, 1)}` };
+    await writer.call(`PATCH ${kv}/sales`, { add: 1 }, { 'idempotency-key': `${round}-shop/${number}`, ...release });
+  }
+  const { version } = await writer.call(`GET ${G}/master`);
+  await writer.command('notes', 'by the master', { 'if-master': String(version) });
 }
 
 async function fillStreams(writer: SampleWriter, round: string): Promise<void> {
@@ -176,6 +206,13 @@ async function fillLocks(writer: SampleWriter, round: string): Promise<void> {
   const { fence } = await writer.call(`PUT ${locks}/released`, ada);
   await writer.call(`PUT ${G}/kv/${round}/fenced`, 1, { 'if-lock': `${round}/released=${fence}` });
   await writer.call(`DELETE ${locks}/released?fence=${fence}`);
+  if (writer.isUnnumbered) return;
+  await writer.call(`PUT ${locks}/handed-over`, { owner: 'ada', ttlMs: 1000 });
+  const next = await writer.call(`PUT ${locks}/handed-over?waitMs=30000`, bob, {
+    'idempotency-key': `${round}-waited`,
+  });
+  await writer.command('notes', 'by the holder', { 'if-lock': `${round}/handed-over=${next.fence}` });
+  await writer.command('notes', 'too late', { 'if-lock': `${round}/released=${fence}` }, 'precondition-failed');
 }
 
 async function fillMachines(writer: SampleWriter, round: string): Promise<void> {
@@ -244,6 +281,8 @@ async function fillTenants(writer: SampleWriter, round: string): Promise<void> {
   await writer.call(`DELETE ${again}?confirm=${round}-again`);
   await writer.call('POST /v1/groups', { name: `${round}-again` });
   await writer.call(`PUT ${again}/kv/added`, 2);
+  for (const each of writer.isUnnumbered ? [] : [group, again])
+    await writer.call(`PATCH ${each}/retention`, { trimming: 'paused' });
   for (const name of [`${round}-web`, `${round}-revoked`]) {
     const { token } = await writer.call('POST /v1/tokens', { name, role: 'read', group: round });
     const headers = { authorization: `Bearer ${token}` };

@@ -1,11 +1,9 @@
-// The content of the stores and backups in this folder, one of each per release.
+// The machines and the contents of the sample 0.1, which has no recorded answers.
 import assert from 'node:assert/strict';
 import type { FastifyInstance } from 'fastify';
 import { defineMachine } from '../../src/index.js';
 import { machineOf } from '../function-machine.js';
 
-/** The longest time to live. */
-const YEARS_MS = 10 * 365 * 86_400_000;
 const G = '/v1/groups/main';
 
 const alarms = defineMachine({
@@ -24,34 +22,6 @@ const alarms = defineMachine({
 });
 
 export const MACHINES = [machineOf('count', 0, (sum, by: number) => sum + by), alarms];
-
-/** Half of it is in a checkpoint of the store, and half in the log after that. */
-export async function fill(app: FastifyInstance): Promise<void> {
-  const client = app.paxmesh;
-  await client.kv.put('user/ada', { name: 'Ada', age: 36 });
-  await client.kv.put('photo', Uint8Array.of(0, 255));
-  await (await client.lock('printer')).release();
-  await client.kv.put('session', 'ada', { ttlMs: YEARS_MS });
-  await client.propose({ op: 'acquire', name: 'door', owner: 'ada', ttlMs: YEARS_MS }, { machine: 'lock' });
-  await client.stream('mails').append({ to: 'ada' });
-  await app.inject({ method: 'PUT', url: `${G}/consumers/mailer`, payload: { streamPrefix: 'mails' } });
-  const { cursor } = (await app.inject(`${G}/batches/mailer`)).json<{ cursor: string }>();
-  await client.propose({ op: 'save', name: 'mailer', cursor }, { machine: 'consumer' });
-  await client.transact().append('account/ada', 1).deleteStream('account/ada').commit();
-  await app.inject({ method: 'PUT', url: `${G}/consumers/balances`, payload: { streamPrefix: 'account/' } });
-  await client.machine(alarms).propose({ type: 'set', name: 'duration', at: YEARS_MS });
-  await client.machine(alarms).propose({ type: 'set', name: 'date', at: '2999-01-01' });
-  const checkpoint = await app.inject({ method: 'POST', url: `${G}/checkpoints` });
-  assert.equal(checkpoint.statusCode, 201, checkpoint.body);
-
-  await client.kv.add('visits', 17);
-  await client.stream('account/ada').append(Uint8Array.of(0, 255));
-  await client.stream('mails').append({ to: 'bob' });
-  await client.machine('count').propose(5);
-  await client.machine(alarms).propose({ type: 'set', name: 'now', at: 0 });
-  await client.stream('rung').watch().next();
-  await app.inject({ method: 'POST', url: `${G}/proposals`, payload: { order: 17 } });
-}
 
 export async function check(app: FastifyInstance): Promise<void> {
   const client = app.paxmesh;

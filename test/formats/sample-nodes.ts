@@ -1,14 +1,21 @@
 // Runs real nodes that write or open a sample.
+import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { cleanEnvironment } from '../cluster/node-process.js';
-import { ADMIN_TOKEN } from './answers.js';
+import { Cluster } from '../cluster/cluster.js';
+import { cleanEnvironment, eventually } from '../cluster/node-process.js';
+import { ADMIN_TOKEN, type Answers, assertReads, assertWrites, type Comparison, send } from './answers.js';
 
 /** The settings of every node. Idempotency keys belong to the name of a token, and a store in Redis knows its secret. */
 export const SAMPLE_ENV = {
   PAXMESH_TOKENS: `ops:admin:${ADMIN_TOKEN}`,
   PAXMESH_CLUSTER_SECRET: 'the-secret-of-all-samples',
 };
+
+const UNREADABLE = /^.*"note":"[^"]*(?:damage|differs|diverged|halted|-lost|state-replaced).*$/gm;
+
+/** At this time, every timer of a sample is due, and everything with a time to live has expired. */
+export const FUTURE_MS = Date.parse('2201-01-01');
 
 /**
  * Returns the options of Node.js with which a program's wall clock starts at this time. A restore adds the age of the backup to
@@ -23,4 +30,50 @@ export function clockAt(wallMs: number): readonly string[] {
 export async function runProgram(...args: readonly string[]): Promise<string> {
   const env = cleanEnvironment({ PAXMESH_TOKEN: ADMIN_TOKEN });
   return (await promisify(execFile)(process.execPath, args, { env })).stdout;
+}
+
+/** Restores a backup and starts a node with it, whose wall clock is at `wallMs`. */
+export async function startRestored(
+  command: string,
+  backup: string,
+  machines: string,
+  wallMs: number,
+): Promise<Cluster> {
+  const program = [...clockAt(wallMs), command];
+  const env = { ...SAMPLE_ENV, PAXMESH_MACHINES: machines };
+  const cluster = await Cluster.make({ nodes: 1, program: [...program, 'serve'], env });
+  const { PAXMESH_STORE: store = '', PAXMESH_MEMBERS: members = '' } = cluster.node('a').settings;
+  try {
+    await runProgram(...program, 'restore', backup, '--node', 'a', '--store', store, '--members', members);
+    cluster.startAll();
+    await cluster.untilReady();
+    return cluster;
+  } catch (error) {
+    await cluster.close();
+    throw error;
+  }
+}
+
+/** Waits until the outbox of `main` is empty. With `isFuture`, also waits for all timers and expiries. */
+export function untilSettled(url: string, isFuture = false): Promise<void> {
+  const read = async (path: string) => JSON.stringify((await send(url, { line: `GET /v1/groups/main${path}` })).answer);
+  return eventually('no work is due', async () => {
+    // This read waits until the node has applied its log.
+    const counter = await read('/machines/counter');
+    const status = await read('');
+    if (/"pendingEvents":[1-9]/.test(status)) return false;
+    if (!isFuture) return true;
+    const expiring = counter + status + (await read('/kv')) + (await read('/locks')) + (await read('/streams'));
+    return !/"timers":[1-9]|"dueAtMs":\d|"owner"|\/session"|\/expiring"/.test(expiring);
+  });
+}
+
+/** Asserts that a running cluster answers as the writer of its sample did, and continues in the same way. */
+export async function assertWhole(cluster: Cluster, answers: Answers, comparison: Comparison = {}): Promise<void> {
+  const { url } = cluster.node('a');
+  await untilSettled(url);
+  await assertReads(url, answers, comparison);
+  await assertWrites(url, answers, comparison);
+  // A node that rejects its checkpoint can still get the right state from the log or its peers.
+  for (const { id, log } of cluster.nodes) assert.deepEqual(log.match(UNREADABLE) ?? [], [], `the log of ${id}`);
 }

@@ -17,6 +17,16 @@ export function samples(): readonly string[] {
   return [...new Set(manifest().map((line) => line.split(/ {2}|\//)[1] ?? ''))];
 }
 
+/** Returns the samples that every later build must open without a conversion, and that have recorded answers. */
+export function numberedSamples(): readonly string[] {
+  return samples().filter((name) => name.startsWith('protocol-'));
+}
+
+/** Returns the nodes that have a store in a part of a sample, such as `protocol-1/files`. */
+export function nodesOf(part: string): readonly string[] {
+  return readdirSync(join(SAMPLES, part)).flatMap((name) => /^([a-z])(?:\.json\.gz)?$/.exec(name)?.[1] ?? []);
+}
+
 export function manifest(): readonly string[] {
   return readFileSync(MANIFEST, 'utf8').split('\n').filter(Boolean);
 }

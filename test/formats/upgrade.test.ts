@@ -3,28 +3,28 @@
 // needs: redis-server
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
-import { brotliDecompressSync } from 'node:zlib';
 import type { ClusterNode } from '../../src/engine/views.js';
+import { PROTOCOLS } from '../../src/state/format/protocol.js';
 import { Cluster } from '../cluster/cluster.js';
 import { Load } from '../cluster/load.js';
 import { cleanEnvironment, eventually, type NodeProcess } from '../cluster/node-process.js';
 import { verify } from '../cluster/verify.js';
 import { RedisServer } from '../redis-server.js';
 import { scratchDirectory } from '../scratch.js';
-import { ADDITIONS, buildNext, KEPT_BUILD, ROOT, SAMPLES } from './builds.js';
+import { ADDITIONS, buildNext } from './builds.js';
+import { unpackBuild } from './samples.js';
 
 /** Longer than a test may wait, so writes that need a lease to expire fail the test, on any machine. */
 const LEASE_MS = '600000';
 const NEXT_VERSION = '99.0.0';
 
 const directory = scratchDirectory();
-await symlink(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
-const [OLD, NEXT] = [join(directory, 'old.mjs'), join(directory, 'next.mjs')];
-await writeFile(OLD, brotliDecompressSync(await readFile(join(SAMPLES, '0.1', KEPT_BUILD))));
+const OLD = await unpackBuild(`protocol-${PROTOCOLS.oldest}`, directory);
+const NEXT = join(directory, 'next.mjs');
 let nextBuilt: Promise<void> | undefined;
 
 async function call<T>({ url }: NodeProcess, path: string, body?: object): Promise<T> {

@@ -1,4 +1,4 @@
-// Wrote the sample `unnumbered`, and shows what is in it.
+// Writes the sample `unnumbered`, which needs built checkouts of three commits.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -13,7 +13,15 @@ import { build } from './builds.js';
 import { fill, G, SampleWriter } from './contents.js';
 import { runProgram, SAMPLE_ENV } from './sample-nodes.js';
 import { addSample, hasSample } from './samples.js';
-import { commandOf, saveAnswers, saveBackup, saveCode, saveStores, startUpgraded } from './writing.js';
+import {
+  commandOf,
+  saveAnswers,
+  saveBackup,
+  saveCode,
+  saveStores,
+  startFirstVersions,
+  upgradeMachines,
+} from './writing.js';
 
 const USAGE = `usage: node dist/test/formats/write-unnumbered.js --builds FOLDER
 
@@ -67,7 +75,8 @@ await rm(sample, { recursive: true });
 
 /** Node a stops early, and b and c are killed before they record that the last value was chosen. */
 async function writeCluster(part: string, env: Record<string, string>): Promise<void> {
-  const cluster = await startUpgraded(3, [commandOf(OLD), 'serve'], env);
+  const cluster = await startFirstVersions(3, [commandOf(OLD), 'serve'], env);
+  await upgradeMachines(cluster);
   const [a, b, c] = [cluster.node('a'), cluster.node('b'), cluster.node('c')];
   const writer = new SampleWriter(b.url, true);
   await fill(writer, 'early');
@@ -123,8 +132,8 @@ async function writeNode(
 
 /** Leaves a completed job and one that has failed for good, and runs a third that is removed. */
 async function finishJobs({ url }: SampleWriter, name: string): Promise<void> {
-  const require = createRequire(join(OLD, 'package.json'));
-  const { Queue, Worker } = require('bullmq').withBackend(require('@paxmesh/jobs').createPaxmeshBackend);
+  const load = createRequire(join(OLD, 'package.json'));
+  const { Queue, Worker } = load('bullmq').withBackend(load('@paxmesh/jobs').createPaxmeshBackend);
   const connection = { urls: url, token: ADMIN_TOKEN };
   const queue = new Queue(name, { connection });
   const error = Object.assign(new Error('no such address'), { stack: 'Error: no such address' });

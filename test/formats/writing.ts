@@ -10,28 +10,38 @@ import { SampleWriter } from './contents.js';
 import { runProgram, SAMPLE_ENV } from './sample-nodes.js';
 import { packStore, saveCompressed } from './samples.js';
 
-const MACHINES = join(SAMPLES, 'machines.mjs');
+export const MACHINES = join(SAMPLES, 'machines.mjs');
 
 /** Returns the command `paxmesh` of a built checkout. */
 export const commandOf = (checkout: string): string => join(checkout, 'bin', 'paxmesh.js');
 
-/** Starts a cluster in which `seats` and `tables` have used version 1, and whose nodes now have version 2. */
-export async function startUpgraded(nodes: number, program: readonly string[], env: Record<string, string>) {
+/** Starts a cluster whose app only has version 1 of each machine. */
+export async function startFirstVersions(nodes: number, program: readonly string[], env: Record<string, string>) {
   const cluster = await Cluster.make({ nodes, program, env: { ...SAMPLE_ENV, ...env } });
   const first = join(cluster.directory, 'first.mjs');
   const source = `import * as all from '${pathToFileURL(MACHINES)}';
     export default Object.values(all).map((machine) => machine.upgrade?.from ?? machine);`;
   await writeFile(first, source);
-  for (const machines of [first, MACHINES]) {
-    await Promise.all(cluster.nodes.map((node) => node.isRunning && node.stop()));
-    for (const node of cluster.nodes) node.settings = { ...node.settings, PAXMESH_MACHINES: machines };
-    cluster.startAll();
-    await cluster.untilReady();
-    const writer = new SampleWriter(cluster.node('a').url);
-    for (const name of ['seats', 'tables'])
-      await writer.command(name, { seat: `A${Number(machines === first)}`, guest: 'ada' });
-  }
+  await startWith(cluster, first);
   return cluster;
+}
+
+/** Deploys version 2 of `seats` and `tables` between two commands, which both run under version 1. */
+export async function upgradeMachines(cluster: Cluster, machines = MACHINES): Promise<void> {
+  const book = async (seat: string): Promise<void> => {
+    const writer = new SampleWriter(cluster.node('a').url);
+    for (const machine of ['seats', 'tables']) await writer.command(machine, { seat, guest: 'ada' });
+  };
+  await book('A1');
+  await Promise.all(cluster.nodes.map((node) => node.stop()));
+  await startWith(cluster, machines);
+  await book('A0');
+}
+
+export async function startWith(cluster: Cluster, machines: string): Promise<void> {
+  for (const node of cluster.nodes) node.settings = { ...node.settings, PAXMESH_MACHINES: machines };
+  cluster.startAll();
+  await cluster.untilReady();
 }
 
 /** Kills all nodes, and saves their stores in `folder`. */
