@@ -128,7 +128,7 @@ function readResults(json: string, count: number): readonly Result[] {
 export function isOwnedChanges(changes: unknown): changes is OwnedChanges {
   if (!Array.isArray(changes) || typeof changes[1] !== 'string' || changes.length % 2 === 1) return false;
   // Even older builds kept the values of streams in this table. They would be lost, because readers don't look there.
-  return changes[0] !== 'streamValue';
+  return changes[0] !== 'value';
 }
 
 function readList<Item>(reader: ByteReader, readItem: () => Item): readonly Item[] {

@@ -84,7 +84,7 @@ export async function planConversion(sources: readonly Source[], options: Conver
   const skipped: string[] = [];
   const found = await planGathering(
     sources,
-    () => ({ self, url, atMs, storeId: '', newGid: newGid(), asCurrent: systemCommandsOf, keepsDatabases: true }),
+    () => ({ self, url, atMs, storeId: '', newGid: newGid(), asCurrent: withoutRows, keepsDatabases: true }),
     ({ message }) => skipped.push(message),
   ).catch((error: Error) => {
     throw skipped.length === 0 ? error : new NotConvertible(skipped.join('; '), { cause: error });
@@ -92,7 +92,7 @@ export async function planConversion(sources: readonly Source[], options: Conver
   // A copy that can't be read might have acknowledged values that the others lack.
   if (skipped.length > 0) throw new NotConvertible(`${skipped.join('; ')}; or leave that store out of --from`);
   const main = found[0] as Gathered;
-  const listed = await listedGroups(main.source.store, main.recovery, systemCommandsOf);
+  const listed = await listedGroups(main.source.store, main.recovery, withoutRows);
   const groups = [{ id: MAIN }, ...listed].map(({ id }) => {
     const group = found.find(({ recovery }) => recovery.group === id);
     if (group !== undefined) return group;
@@ -106,12 +106,12 @@ export async function planConversion(sources: readonly Source[], options: Conver
   return planned;
 }
 
-/** Returns a value in protocol 1 with only the commands that a recovery follows: those for the members and the groups. */
-function systemCommandsOf({ id, bytes }: Value): Value {
+/** Returns a value in protocol 1 without its rows. A recovery only follows the commands for the members and the groups. */
+function withoutRows({ id, bytes }: Value): Value {
   const commands = unpackUnnumbered(bytes).commands.map(({ result, ...command }) => {
-    // The others keep their places, because a group's id has the index of its command.
-    if (result !== undefined) return { ...command, executionResult: [[], result[1]] as const };
-    return { ...command, bytes: convertedRecovery(command) ?? command.bytes };
+    if (result === undefined) return { ...command, bytes: convertedRecovery(command) ?? command.bytes };
+    const [, ...outcome] = result;
+    return { ...command, executionResult: [[], ...outcome] as const };
   });
   return { id, bytes: packBatch(commands) };
 }
