@@ -55,10 +55,12 @@ const SINCE_UNNUMBERED = [
   'failures',
   'attempts',
   'abandoned',
+  'cancel',
   'machineActivity',
   'movedBytes',
 ];
 const RENAMED: Readonly<Record<string, string>> = { facts: 'details', places: 'slots' };
+const ATTEMPTS_MAX = 20;
 const BUILT_IN = /^(?:\$.*|kv|lock|consumer|job)$/;
 
 /** A request for `limit` instances gets all of them, even if the node needs several pages. */
@@ -116,12 +118,22 @@ async function assertExchanges(
   for (const recorded of exchanges) {
     const name = `${recorded.line} ${JSON.stringify(recorded.headers ?? {})}`;
     if (comparison.except?.test(name) || (comparison.isNewHistory && isLogOfRows(recorded))) continue;
-    const found = await send(url, recorded);
+    const found = await sendAgain(url, recorded);
     const end = ends[/groups\/([^/]+)/.exec(recorded.line)?.[1] ?? 'main'] ?? -1;
     const [actual, expected] = [found, recorded].map((each) => comparable(each, end, comparison));
     if (comparison.isNewHistory && recorded.line.startsWith('PUT') && fenceOf(found) > fenceOf(recorded))
       Object.assign(actual?.answer ?? {}, { fence: fenceOf(recorded) });
     assert.deepEqual({ [name]: actual }, { [name]: expected });
+  }
+}
+
+/** A node ends a page early if reading it takes long, as it can on a busy machine, so a shorter one is requested again. */
+async function sendAgain(url: string, recorded: Exchange): Promise<Exchange> {
+  const lengthOf = ({ answer }: Exchange): number => (Object(answer).items ?? Object(answer).values)?.length ?? 0;
+  for (let attempt = 1; ; attempt++) {
+    const found = await send(url, recorded);
+    if (!recorded.line.startsWith('GET') || lengthOf(found) >= lengthOf(recorded) || attempt === ATTEMPTS_MAX)
+      return found;
   }
 }
 

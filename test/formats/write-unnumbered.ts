@@ -14,6 +14,7 @@ import { fill, G, SampleWriter } from './contents.js';
 import { runProgram, SAMPLE_ENV } from './sample-nodes.js';
 import { addSample, hasSample } from './samples.js';
 import {
+  addressesOf,
   commandOf,
   saveAnswers,
   saveBackup,
@@ -43,9 +44,14 @@ await writeCluster('redis', { PAXMESH_STORE: redis.url }).finally(() => redis.st
 await writeNode('plain', OLD, ['instances?from=0&limit=4'], async (writer) => {
   for (const order of [1, 2, 3]) await writer.call(`POST ${G}/proposals`, { order });
 });
-await writeNode('older', OLDER, ['instances?from=0&limit=4', 'kv'], async (writer) => {
-  for (const order of [1, 2]) await writer.call(`POST ${G}/proposals`, { order });
+await writeNode('older', OLDER, ['streams/account/ada'], async (writer) => {
+  await writer.call(`POST ${G}/streams/account/ada`, { amount: 50 });
+});
+await writeNode('older-index', OLDER, ['kv'], async (writer, cluster) => {
   await writer.call(`PUT ${G}/kv/plan`, 'gold');
+  await cluster.node('a').stop();
+  cluster.startAll();
+  await cluster.untilReady();
 });
 await writeNode('jobs', OLD, ['queues', 'jobs?queue=mails'], async (writer, cluster) => {
   await finishJobs(writer, 'early');
@@ -118,7 +124,8 @@ async function writeNode(
   paths: readonly string[],
   write: (writer: SampleWriter, cluster: Cluster) => Promise<void>,
 ): Promise<void> {
-  const cluster = await Cluster.start({ nodes: 1, program: [commandOf(checkout), 'serve'], env: SAMPLE_ENV });
+  const program = [commandOf(checkout), 'serve'];
+  const cluster = await Cluster.start({ nodes: 1, program, env: SAMPLE_ENV, envOf: addressesOf(1) });
   const writer = new SampleWriter(cluster.node('a').url, true);
   await write(writer, cluster);
   const reads = await sendAll(

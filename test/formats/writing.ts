@@ -15,9 +15,23 @@ export const MACHINES = join(SAMPLES, 'machines.mjs');
 /** Returns the command `paxmesh` of a built checkout. */
 export const commandOf = (checkout: string): string => join(checkout, 'bin', 'paxmesh.js');
 
+/**
+ * Returns the addresses of a sample's nodes. Whatever opens the sample looks for its members there, so they're below the ports that
+ * tests use (free-port.ts).
+ */
+export function addressesOf(nodes: number): (id: string) => Record<string, string> {
+  const ids = [...'abc'].slice(0, nodes);
+  const listenOf = (id: string) => `127.0.0.1:${10_081 + ids.indexOf(id)}`;
+  return (id) => ({
+    PAXMESH_MEMBERS: ids.map((each) => `${each}=http://${listenOf(each)}`).join(),
+    PAXMESH_LISTEN: listenOf(id),
+    PAXMESH_URL_ADVERTISED: `http://${listenOf(id)}`,
+  });
+}
+
 /** Starts a cluster whose app only has version 1 of each machine. */
 export async function startFirstVersions(nodes: number, program: readonly string[], env: Record<string, string>) {
-  const cluster = await Cluster.make({ nodes, program, env: { ...SAMPLE_ENV, ...env } });
+  const cluster = await Cluster.make({ nodes, program, env: { ...SAMPLE_ENV, ...env }, envOf: addressesOf(nodes) });
   const first = join(cluster.directory, 'first.mjs');
   const source = `import * as all from '${pathToFileURL(MACHINES)}';
     export default Object.values(all).map((machine) => machine.upgrade?.from ?? machine);`;
