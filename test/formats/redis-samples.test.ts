@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Cluster } from '../cluster/cluster.js';
 import { RedisServer } from '../redis-server.js';
 import { answersOf } from './answers.js';
-import { assertWhole, SAMPLE_ENV } from './sample-nodes.js';
+import { assertWhole, SAMPLE_ENV, startNodes } from './sample-nodes.js';
 import { machinesOf, nodesOf, numberedSamples, unpackRedis } from './samples.js';
 
 for (const sample of numberedSamples()) {
@@ -15,8 +15,7 @@ for (const sample of numberedSamples()) {
     const cluster = await Cluster.make({ nodes: nodesOf(part).length, env });
     t.after(() => cluster.close().finally(() => redis.stop()));
     for (const { id } of cluster.nodes) await unpackRedis(`${part}/${id}`, redis.url);
-    cluster.startAll();
-    await cluster.untilReady();
+    await startNodes(cluster);
     await assertWhole(cluster, await answersOf(part));
   });
 }

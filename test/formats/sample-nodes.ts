@@ -45,8 +45,7 @@ export async function startRestored(
   const { PAXMESH_STORE: store = '', PAXMESH_MEMBERS: members = '' } = cluster.node('a').settings;
   try {
     await runProgram(...program, 'restore', backup, '--node', 'a', '--store', store, '--members', members);
-    cluster.startAll();
-    await cluster.untilReady();
+    await startNodes(cluster);
     return cluster;
   } catch (error) {
     await cluster.close();
@@ -74,6 +73,22 @@ export async function assertWhole(cluster: Cluster, answers: Answers, comparison
   await untilSettled(url);
   await assertReads(url, answers, comparison);
   await assertWrites(url, answers, comparison);
-  // A node that rejects its checkpoint can still get the right state from the log or its peers.
-  for (const { id, log } of cluster.nodes) assert.deepEqual(log.match(UNREADABLE) ?? [], [], `the log of ${id}`);
+  assertAllWasRead(cluster);
+}
+
+/** Starts all nodes, and waits until they're ready. Fails early if one can't read its store, because it might never get ready. */
+export async function startNodes(cluster: Cluster): Promise<void> {
+  cluster.startAll();
+  for (const node of cluster.nodes) {
+    await eventually(`${node.id} is ready`, () => {
+      assertAllWasRead(cluster);
+      assert.ok(node.isRunning, `${node.id} has stopped: ${node.stderr}`);
+      return node.isReady();
+    });
+  }
+}
+
+/** The answers aren't enough, because a node that rejects its checkpoint can get the state from an older one, or from its peers. */
+function assertAllWasRead({ nodes }: Cluster): void {
+  for (const { id, log } of nodes) assert.deepEqual(log.match(UNREADABLE) ?? [], [], `the log of ${id}`);
 }

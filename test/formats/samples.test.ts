@@ -8,7 +8,15 @@ import { CLI } from '../cluster/node-process.js';
 import { scratchDirectory } from '../scratch.js';
 import { answersOf, assertReads } from './answers.js';
 import { SAMPLES } from './builds.js';
-import { assertWhole, FUTURE_MS, runProgram, SAMPLE_ENV, startRestored, untilSettled } from './sample-nodes.js';
+import {
+  assertWhole,
+  FUTURE_MS,
+  runProgram,
+  SAMPLE_ENV,
+  startNodes,
+  startRestored,
+  untilSettled,
+} from './sample-nodes.js';
 import {
   hashesOf,
   machinesOf,
@@ -42,8 +50,7 @@ for (const sample of numberedSamples()) {
       const cluster = await Cluster.make({ nodes: nodesOf(part).length, env });
       t.after(() => cluster.close());
       for (const { id } of cluster.nodes) await unpackFiles(`${part}/${id}`, join(cluster.directory, id));
-      cluster.startAll();
-      await cluster.untilReady();
+      await startNodes(cluster);
       await assertWhole(cluster, await answersOf(part));
     });
 
