@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { type LogStore, WHOLE_STORE } from '../../src/engine/log-store.js';
 import { damageOf } from '../../src/engine/offline/check-store.js';
@@ -17,9 +18,10 @@ import { readSections } from '../../src/state/format/sections.js';
 import { checkBackup } from '../../src/state/snapshot/backup-format.js';
 import { TABLES, TableState } from '../../src/state/table-state.js';
 import { createStore } from '../../src/store/open-store.js';
+import { host } from '../embed/hosts.js';
 import { scratchDirectory } from '../scratch.js';
 import { SAMPLES } from './builds.js';
-import { unpackFiles } from './samples.js';
+import { machinesOf, unpackFiles } from './samples.js';
 
 /** Returns the tables of `main` in a sample's backup. */
 async function tablesOf(sample: string): Promise<TableState> {
@@ -44,16 +46,37 @@ test('a converted stream tells the archive what the same writes tell it in proto
   }
 });
 
-test('a conversion that fails at any write leaves a store that is refused, and finishes when it runs again', async (t) => {
+const options = { self: 'a', members: [], atMs: 0, newGid: () => 'new', features: FEATURES };
+
+async function sourcesOf(t: TestContext, ...nodes: string[]) {
   const directory = scratchDirectory();
   const sources = [];
-  for (const node of ['a', 'b']) {
+  for (const node of nodes) {
     const store = await createStore(await unpackFiles(`unnumbered/files/${node}`, join(directory, node)), { node });
     t.after(() => store.close());
     sources.push({ store, identity: (await store.inspect()).identity });
   }
-  const options = { self: 'a', members: [], atMs: 0, newGid: () => 'new', features: FEATURES };
-  const groups = await planConversion(sources, options);
+  return sources;
+}
+
+test('a conversion needs the stores of a majority, even if one store has the longest log', async (t) => {
+  await assert.rejects(planConversion(await sourcesOf(t, 'b'), options), /might only be in the stores of a and c/);
+});
+
+test('a timer that had fired before the conversion does not fire again', async () => {
+  const store = await unpackFiles('converted/a', scratchDirectory());
+  const app = await host({
+    store,
+    machines: Object.values(await import(pathToFileURL(machinesOf('unnumbered')).href)),
+  });
+  await app.ready();
+  await app.paxmesh.whenReady();
+  assert.equal(app.paxmesh.group('main').status().machineActivity['alarms']?.timers, 2);
+  assert.doesNotMatch(String(await app.paxmesh.machine('alarms').read()), /again/);
+});
+
+test('a conversion that fails at any write leaves a store that is refused, and finishes when it runs again', async (t) => {
+  const groups = await planConversion(await sourcesOf(t, 'a', 'b'), options);
 
   /** Returns what the store has after a run that fails at this write and a complete one, or null if the first has ended. */
   async function afterFailureAt(write: number): Promise<unknown[] | null> {

@@ -70,6 +70,14 @@ test('a store of a later release opens before the switch, and is only checked on
   assert.equal(check.mock.callCount(), 1);
 });
 
+test('a store that needs a conversion stays untouched', async () => {
+  const directory = scratchDirectory();
+  const address = await unpackFiles('unnumbered/jobs/a', directory);
+  const before = contentsOf(directory);
+  await assert.rejects(openAndClose(address), /has the format before protocol 1/);
+  assert.deepEqual(contentsOf(directory), before);
+});
+
 test('the command for an old store quotes its paths, and hides its passwords', async () => {
   const directory = scratchDirectory();
   const address = await unpackFiles('unnumbered/jobs/a', join(directory, "Ada's $data"));
@@ -125,8 +133,6 @@ for (const [what, change, reason] of [
     /state of group main can't be read/,
   ],
   ['other rows than it had', { section: (_, text) => text.replace('"early/user"', '"early/usee"') }, /can't be read/],
-  ['no tokens', { section: (name, text) => (name === '$tokens' ? null : text) }, /group main lacks \$tokens/],
-  ["no state for a user's machine", { section: (name, text) => (name === 'notes' ? null : text) }, /lacks notes/],
   [
     'a value that no format reads',
     { piece: withFirstValue(Uint8Array.of(1, 0, 0)) },
@@ -140,3 +146,10 @@ for (const [what, change, reason] of [
 ] satisfies [string, Change, RegExp][]) {
   test(`a restore refuses a backup with ${what}`, () => assert.rejects(readChanged('protocol-1', change), reason));
 }
+
+test('a restore refuses a backup whose state lacks a section', async () => {
+  for (const missing of ['$tokens', 'notes']) {
+    const read = readChanged('protocol-1', { section: (name, text) => (name === missing ? null : text) });
+    await assert.rejects(read, ({ message }: Error) => message.includes(`group main lacks ${missing}`));
+  }
+});
