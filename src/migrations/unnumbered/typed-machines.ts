@@ -13,7 +13,7 @@ import type { Moment, Timer, Timers } from '../../state/state-machine.js';
 const PREFIX = serialize({ version: null }).subarray(0, '\xff\x0fo"\x07version'.length);
 const MEMBERS = 'version,state,lastSum,commandsSinceSum,timers';
 
-/** Returns the name of the timer that a converted command was meant to fire, or undefined if a caller has sent it. */
+/** Returns the name of the timer that proposed a converted command, or undefined if a caller sent the command. */
 export function timerOfConverted(command: Partial<Command>, timers: Timers, now: Moment): string | undefined {
   if (command.id === undefined || !isInternal({ id: command.id })) return undefined;
   // If no timer is due, any name makes the machine refuse the command.
