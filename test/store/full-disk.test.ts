@@ -55,6 +55,16 @@ test('a checkpoint that finds the disk full continues in the space of the reserv
   await store.close();
 });
 
+test('closing a store while its reserve grows waits for no pause that lets the process exit', async () => {
+  const disk = Object.assign(new LossyDisk(() => 0), { capacity: 320 * MEGABYTE });
+  const pause = (ms: number, isAwaited = false) => (isAwaited ? setTimeout(ms) : new Promise<void>(() => {}));
+  const store = new SegmentStore(disk, { pause });
+  await store.open();
+  while ((await disk.size('reserve').catch(() => 0)) <= 4 * MEGABYTE) await setTimeout(1);
+  await store.close();
+  assert.ok((await disk.size('reserve')) < 32 * MEGABYTE);
+});
+
 test('blocks that wait for space do not bring back a dropped checkpoint', async () => {
   const { store } = await filledByOthers();
   const blocks = [0, 1, 2].map((index) => store.putBlock('main', 'c1', index, Buffer.alloc(100_000)));

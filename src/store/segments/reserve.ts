@@ -56,7 +56,7 @@ export class Reserve {
   readonly #disk: Disk;
   readonly #space: FreeSpace;
   readonly #quota: Quota;
-  readonly #pause: (ms: number) => Promise<void>;
+  readonly #pause: (ms: number, isAwaited?: boolean) => Promise<void>;
   #bytes = 0;
   /** Held while the files are written or deleted. */
   readonly #mutex = new Mutex();
@@ -67,7 +67,7 @@ export class Reserve {
    */
   #isCheckpointing = false;
 
-  constructor(disk: Disk, space: FreeSpace, quota: Quota, pause: (ms: number) => Promise<void>) {
+  constructor(disk: Disk, space: FreeSpace, quota: Quota, pause: (ms: number, isAwaited?: boolean) => Promise<void>) {
     this.#disk = disk;
     this.#space = space;
     this.#quota = quota;
@@ -229,7 +229,8 @@ export class Reserve {
         this.#bytes += piece.length;
         this.#space.wrote(piece.length);
         // Write the first BYTES_MIN without pauses, so that under a small quota the reserve gets its space before the log does.
-        if (pauseMs > 0 && this.#bytes > BYTES_MIN) await this.#pause(pauseMs);
+        // `stop` and `release` wait for the mutex, and so for this pause.
+        if (pauseMs > 0 && this.#bytes > BYTES_MIN) await this.#pause(pauseMs, true);
       }
     });
     for (let count = (await this.#disk.list(INODES)).length; count < INODE_COUNT && !this.#mustYield; count++) {
