@@ -1,9 +1,9 @@
 // `paxmesh convert`: turns the stores of a stopped cluster in the format before protocol 1 into a new cluster. See
 // migrations/unnumbered/stores.ts.
 import { randomBytes } from 'node:crypto';
+import { sep } from 'node:path';
 import type { Membership } from '../core/membership.js';
 import type { Source } from '../engine/offline/gather-groups.js';
-import { describeRange } from '../engine/ranges.js';
 import { FEATURES } from '../features/index.js';
 import { formatsOf } from '../migrations/store-formats.js';
 import {
@@ -15,20 +15,21 @@ import {
 } from '../migrations/unnumbered/stores.js';
 import { readMembers } from '../node/config/parsers.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
-import { nameOf } from '../state/system/groups.js';
 import { checkTarget, createStore } from '../store/open-store.js';
 import { type Command, CommandFailed, parse, print, printable, UsageError } from './command.js';
-import { checkStopped, reading, type StoreAddress, storesIn } from './stopped-stores.js';
+import { linesOf, nextSteps, viewOf } from './conversion-report.js';
+import { checkStopped, directoryOf, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
 
 export const convert: Command = {
   usage: ['--node ID --from STORE --store STORE'],
   description: `Converts a cluster whose stores have the format before protocol 1. Stop all nodes first, and name each store
 with --from; a majority of every group is enough. They're only read, so their own build can still open them.
-The result goes into the empty --store, as a new cluster with every acknowledged write. Start this node with
-it, and then the others with empty stores. If the command is interrupted, run it again.
+The result goes into the empty --store, as a new cluster with every acknowledged write. Run this for one node
+only. Start that node with the result, and then the others with empty stores. If the command is interrupted,
+run it again.
 
-Backups need no such step, because paxmesh restore converts them.`,
+To convert a backup, use paxmesh restore.`,
   options: {
     ...STORE_OPTIONS,
     node: { ...STORE_OPTIONS.node, help: 'id of the node that gets the new store (or PAXMESH_NODE)' },
@@ -54,8 +55,10 @@ Backups need no such step, because paxmesh restore converts them.`,
     const target = readStoreSettings(values, true);
     const from = storesIn(lists['from'] ?? [], target.node);
     if (from.length === 0) throw new UsageError('the old stores are missing; add --from STORE for each');
-    if (from.some(({ node, address }) => address === target.store && node === target.node))
-      throw new UsageError('--store must be a new store, because the old ones are kept');
+    if (target.store === 'memory:') throw new UsageError('--store memory: would be gone when this command ends');
+    const overlapping = from.find((source) => overlaps(source, target));
+    if (overlapping !== undefined)
+      throw new UsageError(`--store must be apart from ${overlapping.name}, which is kept now and deleted later`);
     const members = readMembers(values['members'] as string | undefined);
     if (members.length > 0 && !members.some(({ id }) => id === target.node))
       throw new UsageError(`--members must include ${target.node}`);
@@ -76,9 +79,15 @@ Backups need no such step, because paxmesh restore converts them.`,
     );
     if (values['json'] === true) return print(JSON.stringify({ groups: groups.map(viewOf) }));
     for (const group of groups) print(linesOf(group).map(printable).join('\n  '));
-    print(nextStep(target, membership));
+    print(nextSteps(target, groups, membership).map(printable).join('\n'));
   },
 };
+
+function overlaps({ node, address }: StoreAddress, target: StoreSettings): boolean {
+  const [old, converted] = [directoryOf(address), directoryOf(target.store)];
+  if (old === null || converted === null) return address === target.store && node === target.node;
+  return (old + sep).startsWith(converted + sep) || (converted + sep).startsWith(old + sep);
+}
 
 async function mustBeUnnumbered({ store }: Source, { name }: StoreAddress): Promise<void> {
   const { refusal, current } = await formatsOf(store, FEATURES);
@@ -103,31 +112,4 @@ async function write(
   } finally {
     await store.close();
   }
-}
-
-function viewOf({ recovery: { group, before, after }, older, dropped }: PlannedGroup): object {
-  const missingInstances = older.missing.map(({ first, end }) => ({ first, last: end - 1 }));
-  return {
-    group: nameOf(group),
-    gidBefore: before.gid,
-    gid: after.gid,
-    instanceId: after.version,
-    missingInstances,
-    dropped,
-  };
-}
-
-function linesOf({ recovery: { group, after, source }, older, dropped }: PlannedGroup): readonly string[] {
-  return [
-    `group ${nameOf(group)}  gid ${after.gid}  converted through instance ${after.version - 1}, from the store of ${source}`,
-    ...older.missing.map((range) => `HOLE     no member had ${describeRange(range)}`),
-    ...dropped.map((what) => `dropped  ${what}`),
-  ];
-}
-
-function nextStep({ node, stores }: StoreSettings, { members }: Membership): string {
-  if (stores.size > 1) return 'start the processes of the pool with the new list of stores, in any order';
-  const others = members.map(({ id }) => id).filter((id) => id !== node);
-  const then = others.length === 0 ? '' : `, then ${others.join(' and ')} with empty stores`;
-  return `start ${node} with the new store${then}; keep the old ${others.length === 0 ? 'store' : 'stores'} until you have checked the result`;
 }

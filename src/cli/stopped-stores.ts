@@ -1,4 +1,5 @@
 // Reads the stores of stopped nodes, for `recover` and `convert`.
+import { resolve } from 'node:path';
 import type { NodeId } from '../core/ids.js';
 import type { LogStore } from '../engine/log-store.js';
 import type { Source } from '../engine/offline/gather-groups.js';
@@ -6,7 +7,7 @@ import type { GroupRecovery } from '../engine/offline/recover-group.js';
 import { mustNotBeHalfConverted } from '../migrations/unnumbered/stores.js';
 import { nodeAt } from '../node/discovery.js';
 import { createStore, type StoreCheck } from '../store/open-store.js';
-import { CommandFailed } from './command.js';
+import { CommandFailed, UsageError } from './command.js';
 
 export interface StoreAddress {
   readonly node: NodeId;
@@ -17,12 +18,28 @@ export interface StoreAddress {
 
 /** Reads the option --from. A store in Redis belongs to `node`, unless its address begins with `ID=`. */
 export function storesIn(from: readonly string[], node: NodeId): readonly StoreAddress[] {
+  const seen = new Set<string>();
   return from
     .flatMap((stores) => stores.split(','))
     .map((given, at) => {
-      const [, owner = node, address = given] = /^([\w-]+)=(.+)$/.exec(given) ?? [];
-      return { node: owner, address, name: `store ${at + 1} of --from` };
+      const [, owner, address = given] = /^([\w-]+)=(.+)$/.exec(given) ?? [];
+      const name = `store ${at + 1} of --from`;
+      const directory = directoryOf(address);
+      if (directory === null && !address.startsWith('redis'))
+        throw new UsageError(`${name} must be embedded:DIR or ID=redis://HOST:PORT`);
+      const place = directory ?? (owner === undefined ? 'redis' : given);
+      if (seen.has(place))
+        throw new UsageError(
+          place === 'redis' ? `${name} lacks its node; write ID=redis://…` : `${name} is named twice`,
+        );
+      seen.add(place);
+      return { node: owner ?? node, address, name };
     });
+}
+
+/** Returns the absolute path of an embedded store, or null for another kind. */
+export function directoryOf(address: string): string | null {
+  return address.startsWith('embedded:') ? resolve(address.slice('embedded:'.length)) : null;
 }
 
 /** Opens stores for reading only. */

@@ -43,7 +43,7 @@ export class FoundFormats {
     const { current, unnumbered, unknown } = this;
     if (unknown !== null) return unknownFormat(unknown);
     if (current === null || unnumbered === null) return null;
-    return `needs two formats, because a build of protocol 1 wrote ${current} without reading ${unnumbered}, which has the format before it; use another node's store, or a backup from before that upgrade`;
+    return `needs two formats, because two builds wrote to it without reading each other's data: ${current} has protocol 1, and ${unnumbered} the format before it; use another node's store, or a backup from before the change of builds`;
   }
 
   /** Throws ProtocolTooNew. */

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { shellWord } from '../base/shell-word.js';
 import type { NodeId } from '../core/ids.js';
-import { type Membership, votersOf } from '../core/membership.js';
+import type { Membership } from '../core/membership.js';
 import { StoreUnusable } from '../engine/errors.js';
 import type { LogStore } from '../engine/log-store.js';
 import { MEMBERSHIP_VARIABLE } from '../engine/offline/new-cluster.js';
@@ -20,20 +20,21 @@ export function storeCheck(node: NodeId, stores: ReadonlyMap<NodeId, string>): S
     });
     if (formats.isCurrent) return;
     if (formats.refusal !== null) throw new StoreUnusable(`${label} ${formats.refusal}`);
-    const command = convertCommand(node, stores, await votersIn(store));
+    const command = convertCommand(node, stores, await membersIn(store));
     throw new StoreUnusable(
-      `${label} has the format before protocol 1; stop all nodes, and convert the cluster into a new store, which keeps the old ones: ${command}`,
+      `${label} has the format before protocol 1; stop all nodes, convert the cluster once, for one node only, and start that node with the new store and the others with empty ones: ${command}`,
     );
   };
 }
 
-async function votersIn(store: LogStore): Promise<readonly NodeId[]> {
+/** Includes those that don't vote in `main`, because they can vote in other groups. */
+async function membersIn(store: LogStore): Promise<readonly NodeId[]> {
   const membership = (await store.variables(MAIN)).get(MEMBERSHIP_VARIABLE);
-  return membership === undefined ? [] : votersOf(JSON.parse(membership) as Membership).map(({ id }) => id);
+  return membership === undefined ? [] : (JSON.parse(membership) as Membership).members.map(({ id }) => id);
 }
 
 /** Capital letters mark what only the operator knows: passwords, and where the stores of other nodes are. */
-function convertCommand(node: NodeId, stores: ReadonlyMap<NodeId, string>, voters: readonly NodeId[]): string {
+function convertCommand(node: NodeId, stores: ReadonlyMap<NodeId, string>, members: readonly NodeId[]): string {
   const own = stores.get(node) ?? '';
   const directory = own.startsWith(EMBEDDED) ? resolve(own.slice(EMBEDDED.length)) : null;
   const sourceOf = (id: NodeId): string => {
@@ -44,7 +45,7 @@ function convertCommand(node: NodeId, stores: ReadonlyMap<NodeId, string>, voter
   };
   const target =
     directory === null ? Array.from(stores.values(), renamed).join(',') : `${EMBEDDED}${directory}-converted`;
-  const sources = Array.from(new Set([node, ...stores.keys(), ...voters]), (id) => ['--from', sourceOf(id)]);
+  const sources = Array.from(new Set([node, ...stores.keys(), ...members]), (id) => ['--from', sourceOf(id)]);
   return ['paxmesh', 'convert', '--node', node, ...sources.flat(), '--store', target].map(shellWord).join(' ');
 }
 

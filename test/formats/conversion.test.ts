@@ -6,6 +6,7 @@ import { Readable } from 'node:stream';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { gunzipSync } from 'node:zlib';
+import { nextSteps } from '../../src/cli/conversion-report.js';
 import { type LogStore, WHOLE_STORE } from '../../src/engine/log-store.js';
 import { damageOf } from '../../src/engine/offline/check-store.js';
 import { FEATURES } from '../../src/features/index.js';
@@ -14,6 +15,8 @@ import { FoundFormats } from '../../src/migrations/formats.js';
 import { RemovedFeatures } from '../../src/migrations/unnumbered/removed-features.js';
 import { convertInto, mustNotBeHalfConverted, planConversion } from '../../src/migrations/unnumbered/stores.js';
 import { readableBackup } from '../../src/node/readable-backup.js';
+import { PROPOSALS } from '../../src/state/format/batch.js';
+import { readLines } from '../../src/state/format/json-lines.js';
 import { readSections } from '../../src/state/format/sections.js';
 import { checkBackup } from '../../src/state/snapshot/backup-format.js';
 import { TABLES, TableState } from '../../src/state/table-state.js';
@@ -58,6 +61,39 @@ async function sourcesOf(t: TestContext, ...nodes: string[]) {
   }
   return sources;
 }
+
+test('a refusal that a key remembers has the details of its machine under their new name', async () => {
+  const bytes = gunzipSync(await readFile(join(SAMPLES, 'unnumbered', 'files', 'backup.gz')));
+  const { source } = await readableBackup(() => Readable.from([bytes]));
+  const details: unknown[] = [];
+  await checkBackup(source(), undefined, async (group) => {
+    for await (const { name, chunks } of readSections(group.chunks)) {
+      if (name !== PROPOSALS) continue;
+      for await (const { outcome = '{}' } of readLines<{ outcome?: string }>(chunks))
+        if (JSON.parse(outcome).reason === 'early-refused is refused') details.push(JSON.parse(outcome).details);
+    }
+  });
+  assert.deepEqual(details, [{ details: { name: 'early-refused' } }]);
+});
+
+test('the next steps name the members and the placements that the new cluster lacks', () => {
+  const member = (id: string, role = 'voter') => ({ id, url: `http://${id}`, role });
+  const voters = ['a', 'b', 'c'].map((id) => member(id));
+  const groups = [
+    { recovery: { group: 'main', before: { members: [...voters, member('d', 'observer')] } }, namedVoters: [] },
+    { recovery: { group: 'kept.3.0' }, namedVoters: ['b', 'c'] },
+    { recovery: { group: 'moved.4.0' }, namedVoters: ['c', 'd'] },
+  ];
+  assert.deepEqual(
+    nextSteps({ node: 'a', store: '', stores: new Map() }, groups as never, { members: voters } as never),
+    [
+      'start a with the new store, then b and c with empty stores',
+      'add the observer d at http://d again, with an empty store',
+      'move moved back to its servers: paxmesh groups set moved --members c,d',
+      'keep the old stores until you have checked your data',
+    ],
+  );
+});
 
 test('a conversion needs the stores of a majority, even if one store has the longest log', async (t) => {
   await assert.rejects(planConversion(await sourcesOf(t, 'b'), options), /might only be in the stores of a and c/);

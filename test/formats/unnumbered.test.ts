@@ -1,6 +1,7 @@
 // Converts what commit 0928266f has stored in files and in backups.
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
+import { truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import type { Cluster } from '../cluster/cluster.js';
@@ -65,6 +66,38 @@ describe('the format before protocol 1', { concurrency: 2 }, () => {
     await assertConverted(cluster, answers);
   });
 
+  test('commit 260645b4 stops before it replays a converted command, and the store stays whole', async (t) => {
+    const cluster = await sampleCluster(t, { nodes: 1 });
+    const a = cluster.node('a');
+    await unpackFiles('converted/a', join(cluster.directory, 'a'));
+    const { program } = a;
+    a.program = [await unpackBuild('protocol-1', cluster.directory), 'serve'];
+    assert.match(await refusalOf(a), /only knows protocol 1; upgrade this node/);
+    a.program = program;
+    await truncate(a.logFile);
+    await startConverted(cluster, a, (store) => store);
+    await assertConverted(cluster, answers);
+  });
+
+  test('a conversion names the mistake in its options', async (t) => {
+    const cluster = await stopped(t, 'plain');
+    const old = storeOf(cluster.node('a'));
+    for (const [options, reason] of [
+      [`--from ${old} --store memory:`, /memory: would be gone/],
+      [`--from ${old} --store ${old}/new`, /--store must be apart from store 1 of --from/],
+      [`--from ${old} --store ${old}/..`, /--store must be apart from store 1 of --from/],
+      [`--from ${old} --from ${old}/ --store ${old}-new`, /store 2 of --from is named twice/],
+      [`--from ${cluster.directory}/a --store ${old}-new`, /store 1 of --from must be embedded:DIR or/],
+      [`--from redis://one,redis://two --store ${old}-new`, /store 2 of --from lacks its node/],
+    ] as const) {
+      const { status, stderr } = await shell(`paxmesh convert --node a ${options}`);
+      assert.equal(status, 2, stderr);
+      assert.match(stderr, reason);
+    }
+    const { stderr } = await shell(`paxmesh convert --node z --from ${old} --store ${old}-new`);
+    assert.equal(stderr, 'paxmesh: z was not a member (a); check --node, or add its address with --members\n');
+  });
+
   test('a restore converts a backup', async (t) => {
     const cluster = await sampleCluster(t, { nodes: 1 });
     const { status, stdout, stderr } = await restore(cluster, 'files');
@@ -86,7 +119,7 @@ describe('the format before protocol 1', { concurrency: 2 }, () => {
     assert.match(stderr, /group main: acknowledged values might only be in the stores of a and c; add those to --from/);
     assert.ok(!existsSync(join(cluster.directory, 'a-converted')));
     assert.match((await convert(cluster, 'a', 'c')).stdout, /from the store of c/);
-    assert.match((await convert(cluster, 'a', 'c')).stderr, /--store already has data/);
+    assert.match((await convert(cluster, 'a', 'c')).stderr, /--store already has a finished conversion/);
   });
 
   test('unfinished jobs are refused in a store and in a backup, and the old build still has them', async (t) => {
@@ -108,7 +141,7 @@ describe('the format before protocol 1', { concurrency: 2 }, () => {
     [
       'mixed',
       'needs both formats',
-      /needs two formats, because a build of protocol 1 wrote instance \d+ of group main without reading instance \d+/,
+      /needs two formats, .*: instance \d+ of group main has protocol 1, and instance \d+ of group main the format before/,
     ],
     [
       'older',

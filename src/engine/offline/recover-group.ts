@@ -55,6 +55,8 @@ export interface RecoveryOptions {
   readonly storeId: StoreId;
   /** The new address of this node; null keeps the old one. */
   readonly url: string | null;
+  /** The command's option for `url`, which an error names. */
+  readonly urlOption?: string;
   /**
    * Set if the store is a copy whose original may still be running. The group then gets a new gid even if it has no other member.
    */
@@ -140,7 +142,13 @@ export async function planRecovery(
   if (isAlone && lostVote === null && !options.isCopy) return null;
 
   const url = options.url ?? memberOf(before, self)?.url;
-  if (url === undefined) throw new NotRecoverable(`${self} was not a member; add its address with --url-advertised`);
+  if (url === undefined) {
+    const { urlOption = '--url-advertised' } = options;
+    const members = before.members.map(({ id }) => id).join(', ');
+    throw new NotRecoverable(
+      `${self} was not a member (${members}); check --node, or add its address with ${urlOption}`,
+    );
+  }
   const founder = { id: self, url, role: 'voter', store: storeId } as const;
   const ballot = { round: highestRound(stored) + 1, node: self };
   const cluster = newClusterAfter(end, { gid: options.newGid, founder, atMs: options.atMs }, ballot);

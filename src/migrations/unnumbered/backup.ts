@@ -3,6 +3,8 @@ import type { StateFeature } from '../../state/built-in-machine.js';
 import { type BackupValues, checkBackup, readBackup, writeBackup } from '../../state/snapshot/backup-format.js';
 import { GroupConverter, type Survey, survey } from './group-converter.js';
 
+const ADVICE = 'restore this backup with commit 0928266f, do that there, and take a new backup';
+
 /** Reads a backup from its beginning, each time that it's called. */
 export type BackupSource = () => AsyncIterable<Uint8Array>;
 
@@ -44,7 +46,7 @@ export async function convertBackup(source: BackupSource, features: readonly Sta
     async function* stateOf(group: string): AsyncGenerator<Uint8Array> {
       const { value: section } = await sections.next();
       yield* first.of(group).snapshot(section.chunks, features);
-      dropped.set(group, first.of(group).finish(group));
+      dropped.set(group, first.of(group).finish(group, ADVICE));
     }
     async function* pieces(): AsyncGenerator<BackupValues> {
       const { convert } = convertLog();

@@ -87,12 +87,12 @@ export class GroupConverter {
     this.#survey = survey;
   }
 
-  /** Says what the converted group lacks. Throws NotConvertible if that includes unfinished work. */
-  finish(group: string): readonly string[] {
+  /** Says what the converted group lacks. Throws NotConvertible with `advice` if that includes unfinished work. */
+  finish(group: string, advice: string): readonly string[] {
     const { unfinished, dropped } = this.#removed;
     if (unfinished.length === 0) return dropped;
     throw new NotConvertible(
-      `group ${group} has work that only the build that wrote it can do: ${unfinished.join(', and ')}; start that build again, and come back afterwards`,
+      `group ${group} has work that only the old build can do: ${unfinished.join(', and ')}; ${advice}`,
     );
   }
 
@@ -182,7 +182,10 @@ function withFenceBases(list: { readonly added: readonly { readonly former: numb
 
 function withDetails(row: { readonly outcome?: string }): object {
   const { facts, ...outcome } = JSON.parse(row.outcome ?? '{}');
-  return facts === undefined ? row : { ...row, outcome: JSON.stringify({ ...outcome, details: facts }) };
+  if (facts === undefined) return row;
+  // The details from a user's machine are nested under the same name once more (extensionsOf).
+  const details = Object.keys(facts).join() === 'facts' ? { details: facts.facts } : facts;
+  return { ...row, outcome: JSON.stringify({ ...outcome, details }) };
 }
 
 async function* mapLines<Row>(chunks: Chunks, change: (row: Row) => object): Chunks {

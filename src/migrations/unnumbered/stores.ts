@@ -49,7 +49,7 @@ import type { PeerAddress } from '../../engine/ports.js';
 import { describeRange, unionOf, without } from '../../engine/ranges.js';
 import type { StateFeature } from '../../state/built-in-machine.js';
 import { packBatch } from '../../state/format/batch.js';
-import { MAIN, nameOf } from '../../state/system/groups.js';
+import { idsOf, MAIN, nameOf } from '../../state/system/groups.js';
 import { convertedRecovery, unpackUnnumbered } from './batch.js';
 import { GroupConverter, NO_SNAPSHOT, NotConvertible, survey } from './group-converter.js';
 
@@ -58,6 +58,8 @@ const BATCH_RECORDS = 1000;
 /** Variable of `main` in a store that a conversion is filling. `plan` is a checksum of what it copies, or null once it's done. */
 const CONVERSION_VARIABLE = 'conversion';
 const INTERRUPTED = 'paxmesh convert has filled this store only in part; run the same command again';
+const ADVICE = 'start the cluster with commit 0928266f, do that, and run this command again';
+const AND = new Intl.ListFormat('en-GB');
 
 /** Where a conversion writes. */
 type Target = Pick<LogStore, 'commit' | 'putBlock'>;
@@ -75,22 +77,33 @@ export interface ConversionOptions extends Pick<RecoveryOptions, 'self' | 'atMs'
 export interface PlannedGroup extends Gathered {
   /** What the converted group lacks, because this version has no such feature. */
   readonly dropped: readonly string[];
+  /** The voters that the operator has named for this group. Empty if the cluster chooses them. */
+  readonly namedVoters: readonly NodeId[];
 }
 
 /** Converts everything without writing it. Throws NotConvertible, NotRecoverable and SnapshotDamaged. */
 export async function planConversion(sources: readonly Source[], options: ConversionOptions): Promise<PlannedGroup[]> {
   const { self, members, atMs, newGid, features } = options;
   const url = members.find(({ id }) => id === self)?.url ?? null;
-  const skipped: string[] = [];
+  const skipped = new Set<string>();
+  const recovery = {
+    self,
+    url,
+    urlOption: '--members',
+    atMs,
+    storeId: '',
+    asCurrent: withoutRows,
+    keepsDatabases: true,
+  };
   const found = await planGathering(
     sources,
-    () => ({ self, url, atMs, storeId: '', newGid: newGid(), asCurrent: withoutRows, keepsDatabases: true }),
-    ({ message }) => skipped.push(message),
+    () => ({ ...recovery, newGid: newGid() }),
+    ({ message }) => skipped.add(message),
   ).catch((error: Error) => {
-    throw skipped.length === 0 ? error : new NotConvertible(skipped.join('; '), { cause: error });
+    throw skipped.size === 0 ? error : new NotConvertible([...skipped].join('; '), { cause: error });
   });
   // A copy that can't be read might have acknowledged values that the others lack.
-  if (skipped.length > 0) throw new NotConvertible(`${skipped.join('; ')}; or leave that store out of --from`);
+  if (skipped.size > 0) throw new NotConvertible(`${[...skipped].join('; ')}; or leave that store out of --from`);
   const main = found[0] as Gathered;
   const listed = await listedGroups(main.source.store, main.recovery, withoutRows);
   const groups = [{ id: MAIN }, ...listed].map(({ id }) => {
@@ -101,7 +114,9 @@ export async function planConversion(sources: readonly Source[], options: Conver
   const planned: PlannedGroup[] = [];
   for (const group of groups) {
     await mustHaveAllValues(group, sources);
-    planned.push({ ...group, dropped: (await copyConverted(group, NOWHERE, features, self)).dropped });
+    const { dropped } = await copyConverted(group, NOWHERE, features, self);
+    const named = listed.find(({ id, isNamed }) => isNamed && id === group.recovery.group);
+    planned.push({ ...group, dropped, namedVoters: idsOf(named?.places ?? [], 'voter') });
   }
   return planned;
 }
@@ -127,7 +142,7 @@ async function mustHaveAllValues({ recovery, older }: Gathered, sources: readonl
   const absent = (members: readonly Member[]) => members.filter(({ store }) => !intact.has(store)).map(({ id }) => id);
   const refuse = (problem: string, nodes: readonly NodeId[]): never => {
     throw new NotConvertible(
-      `group ${nameOf(group)}: ${problem} in the stores of ${nodes.join(' and ')}; add those to --from, or if they're lost or damaged, recover the cluster with the build that wrote it first`,
+      `group ${nameOf(group)}: ${problem} in the stores of ${AND.format(nodes.toSorted())}; add those to --from, or if they're lost, emptied or damaged, recover the cluster with the build that wrote it first`,
     );
   };
   // If the open vote changes the members, the new ones could have decided the instance after it.
@@ -147,8 +162,13 @@ export async function mustNotBeHalfConverted(store: LogStore): Promise<void> {
 
 /** Throws NotConvertible if the store has data, unless an interrupted run of the same conversion has left it there. */
 export async function mustBeEmptyFor(groups: readonly Gathered[], store: LogStore): Promise<void> {
-  const plan = planIn(await store.variables(MAIN));
+  const variables = await store.variables(MAIN);
+  const plan = planIn(variables);
   if ((await store.groups()).length === 0 || plan === checksumOfPlan(groups)) return;
+  if (plan === null && variables.has(CONVERSION_VARIABLE))
+    throw new NotConvertible(
+      '--store already has a finished conversion; start its node, or delete it to convert again',
+    );
   const content = plan === null ? 'data' : 'a part of another conversion';
   throw new NotConvertible(`--store already has ${content}; convert into an empty store`);
 }
@@ -246,7 +266,7 @@ async function copyConverted(
   }
   const next = (closes ?? lastChosen) + 1;
   await log.append(recordsOf(recovery.log, group, start.next, next));
-  return { next, checksum: log.checksum, variables, dropped: converter.finish(nameOf(group)) };
+  return { next, checksum: log.checksum, variables, dropped: converter.finish(nameOf(group), ADVICE) };
 }
 
 /** Returns the checkpoint for the node that continues, which only has its own copy of the machines' databases. */
