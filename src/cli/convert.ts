@@ -16,6 +16,7 @@ import {
 import { readMembers } from '../node/config/parsers.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
 import { checkTarget, createStore } from '../store/open-store.js';
+import { isFull } from '../store/segments/disk.js';
 import { type Command, CommandFailed, parse, print, printable, UsageError } from './command.js';
 import { linesOf, nextSteps, viewOf } from './conversion-report.js';
 import { checkStopped, directoryOf, reading, type StoreAddress, storesIn } from './stopped-stores.js';
@@ -109,6 +110,9 @@ async function write(
     const { identity } = await store.open();
     const gid = groups[0]?.recovery.after.gid as string;
     return await convertInto(store, identity, groups, options, () => recordCluster(records, gid));
+  } catch (error) {
+    if (!isFull(error)) throw error;
+    throw new CommandFailed(`--store is full (${error.message}); free some space, and run the same command again`);
   } finally {
     await store.close();
   }
