@@ -59,7 +59,6 @@ const BATCH_RECORDS = 1000;
 const CONVERSION_VARIABLE = 'conversion';
 const INTERRUPTED = 'paxmesh convert has filled this store only in part; run the same command again';
 const ADVICE = 'start the cluster with commit 0928266f, do that, and run this command again';
-const AND = new Intl.ListFormat('en-GB');
 
 /** Where a conversion writes. */
 type Target = Pick<LogStore, 'commit' | 'putBlock'>;
@@ -141,8 +140,9 @@ async function mustHaveAllValues({ recovery, older }: Gathered, sources: readonl
   }
   const absent = (members: readonly Member[]) => members.filter(({ store }) => !intact.has(store)).map(({ id }) => id);
   const refuse = (problem: string, nodes: readonly NodeId[]): never => {
+    const list = new Intl.ListFormat('en-GB').format(nodes.toSorted());
     throw new NotConvertible(
-      `group ${nameOf(group)}: ${problem} in the stores of ${AND.format(nodes.toSorted())}; add those to --from, or if they're lost, emptied or damaged, recover the cluster with the build that wrote it first`,
+      `group ${nameOf(group)}: ${problem} in the stores of ${list}; add those to --from, or if they're lost, emptied or damaged, recover the cluster with the build that wrote it first`,
     );
   };
   // If the open vote changes the members, the new ones could have decided the instance after it.
