@@ -1,12 +1,11 @@
 // Reads the stores of stopped nodes, for `recover` and `convert`.
-import { resolve } from 'node:path';
 import type { NodeId } from '../core/ids.js';
 import type { LogStore } from '../engine/log-store.js';
 import type { Source } from '../engine/offline/gather-groups.js';
 import type { GroupRecovery } from '../engine/offline/recover-group.js';
 import { mustNotBeHalfConverted } from '../migrations/unnumbered/stores.js';
 import { nodeAt } from '../node/discovery.js';
-import { createStore, type StoreCheck } from '../store/open-store.js';
+import { createStore, directoryOf, type StoreCheck } from '../store/open-store.js';
 import { CommandFailed, UsageError } from './command.js';
 
 export interface StoreAddress {
@@ -35,11 +34,6 @@ export function storesIn(from: readonly string[], node: NodeId): readonly StoreA
       seen.add(place);
       return { node: owner ?? node, address, name };
     });
-}
-
-/** Returns the absolute path of an embedded store, or null for another kind. */
-export function directoryOf(address: string): string | null {
-  return address.startsWith('embedded:') ? resolve(address.slice('embedded:'.length)) : null;
 }
 
 /** Opens stores for reading only. */

@@ -1,5 +1,4 @@
 // Refuses a store that this build can't read completely, before anything is written to it, and says how to continue.
-import { resolve } from 'node:path';
 import { shellWord } from '../base/shell-word.js';
 import type { NodeId } from '../core/ids.js';
 import type { Membership } from '../core/membership.js';
@@ -10,7 +9,7 @@ import { FEATURES } from '../features/index.js';
 import { formatsOf } from '../migrations/store-formats.js';
 import { ProtocolTooNew } from '../state/format/protocol.js';
 import { MAIN } from '../state/system/groups.js';
-import type { StoreCheck } from '../store/open-store.js';
+import { directoryOf, type StoreCheck } from '../store/open-store.js';
 
 /** `stores` has the address of the store of `node`, and in a pool those of the other nodes. */
 export function storeCheck(node: NodeId, stores: ReadonlyMap<NodeId, string>): StoreCheck {
@@ -35,21 +34,18 @@ async function membersIn(store: LogStore): Promise<readonly NodeId[]> {
 
 /** Capital letters mark what only the operator knows: passwords, and where the stores of other nodes are. */
 function convertCommand(node: NodeId, stores: ReadonlyMap<NodeId, string>, members: readonly NodeId[]): string {
-  const own = stores.get(node) ?? '';
-  const directory = own.startsWith(EMBEDDED) ? resolve(own.slice(EMBEDDED.length)) : null;
+  const directory = directoryOf(stores.get(node) ?? '');
   const sourceOf = (id: NodeId): string => {
     const address = stores.get(id);
     const name = id.toUpperCase().replaceAll('-', '_');
-    if (directory !== null) return EMBEDDED + (id === node ? directory : `DIRECTORY_OF_${name}`);
+    if (directory !== null) return id === node ? `embedded:${directory}` : `embedded:DIRECTORY_OF_${name}`;
     return `${id}=${address === undefined ? `REDIS_URL_OF_${name}` : shownUrl(address).href}`;
   };
   const target =
-    directory === null ? Array.from(stores.values(), renamed).join(',') : `${EMBEDDED}${directory}-converted`;
+    directory === null ? Array.from(stores.values(), renamed).join(',') : `embedded:${directory}-converted`;
   const sources = Array.from(new Set([node, ...stores.keys(), ...members]), (id) => ['--from', sourceOf(id)]);
   return ['paxmesh', 'convert', '--node', node, ...sources.flat(), '--store', target].map(shellWord).join(' ');
 }
-
-const EMBEDDED = 'embedded:';
 
 function shownUrl(address: string): URL {
   const url = new URL(address);

@@ -16,6 +16,7 @@
 // 2. Only one process at a time can write to a store. A directory is locked against a second one, and in Redis the newest owner
 //    fences the previous one. Otherwise two processes could vote differently as the same node.
 // 3. A node doesn't take over the Redis keys of another cluster (cluster-identity.ts), which would mix two logs.
+import { resolve } from 'node:path';
 import type { NodeId } from '../core/ids.js';
 import { NoStore, StoreUnusable } from '../engine/errors.js';
 import type { LogStore } from '../engine/log-store.js';
@@ -62,6 +63,11 @@ export async function checkTarget(
   });
   if (found?.inUse) throw new StoreUnusable(`the store of ${node} is in use by a running node: stop it first`);
   if (found !== null) await mustBeEmpty(store);
+}
+
+/** Returns the absolute path of an embedded store, or null for another kind. */
+export function directoryOf(url: string): string | null {
+  return url.startsWith('embedded:') ? resolve(url.slice('embedded:'.length)) : null;
 }
 
 async function diskAt(url: string, { node, allowUnsafe = false, cluster, timeoutMs }: StoreOptions): Promise<Disk> {
