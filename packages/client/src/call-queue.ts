@@ -17,7 +17,7 @@ type Batch<Item> = readonly [Item, ...Item[]];
 
 /** Sends one request. Resolves with a reply for each call, or rejects with one error for all. */
 export type Send<Sent, Result> = (
-  calls: Batch<{ readonly sent: Sent; readonly key: string | null }>,
+  calls: Batch<{ readonly sent: Sent; readonly key: string | null; readonly hasUnansweredAttempt: boolean }>,
   limits: TimeLimits,
 ) => Promise<readonly (Result | PaxmeshError)[]>;
 

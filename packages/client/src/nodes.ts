@@ -27,6 +27,8 @@ export interface Request {
   readonly signal?: AbortSignal | undefined;
   /** Commands or reads, in place of a body. */
   readonly lines?: readonly Line[];
+  /** It repeats a command whose earlier attempt got no answer. */
+  readonly isRetry?: boolean;
   /** Called with the error of each attempt. */
   readonly failed?: ((error: unknown) => void) | undefined;
 }
@@ -145,7 +147,7 @@ export class Nodes {
 
   /** Sends a request once, to the current node. Once the response has started, it can take `wholeMs`. */
   async exchange(request: Request, timeoutMs: number, wholeMs: number): Promise<Answer> {
-    const { method, path, query = {}, lines, signal, waitMs = 0, isUntimed = false } = request;
+    const { method, path, query = {}, lines, signal, waitMs = 0, isUntimed = false, isRetry = false } = request;
     const { fetch, group } = this.#options;
     const nodeMs = Math.min(NODE_MS_MAX, Math.max(1, Math.floor((timeoutMs - waitMs) * NODE_SHARE)));
     const index = this.#current;
@@ -154,6 +156,7 @@ export class Nodes {
       const whole = { gid: gid ?? undefined, ...query, timeoutMs: isUntimed ? undefined : nodeMs };
       const url = this.#url(index, request, whole);
       const headers = this.#headers(lines === undefined ? request.headers : LINES);
+      if (isRetry) headers['paxmesh-retry'] = '1';
       const body = lines?.map(textOf).join('') ?? request.body;
       return exchange(fetch, { url, method, headers, body, timeoutMs, wholeMs, signal });
     };
@@ -163,7 +166,16 @@ export class Nodes {
       if (lines !== undefined && fetch.lines !== undefined) {
         const read = query['read'] as 'local' | undefined;
         const minInstance = this.#minInstance(read);
-        answer = await fetch.lines({ group, path, lines, gid: gid ?? undefined, timeoutMs: nodeMs, read, minInstance });
+        answer = await fetch.lines({
+          group,
+          path,
+          lines,
+          gid: gid ?? undefined,
+          timeoutMs: nodeMs,
+          read,
+          minInstance,
+          isRetry,
+        });
       }
       answer ??= await send();
       this.#answered(index, answer.headers);

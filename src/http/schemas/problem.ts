@@ -26,7 +26,7 @@ export const Problem = Type.Object(
     $id: 'Problem',
     additionalProperties: true,
     description:
-      'Other members depend on the code, such as `firstKept`. `cancel` is the path at which a `DELETE` cancels the idempotency key of a request with an unknown outcome. `details` is what your own state machine adds to its refusal',
+      'Other members depend on the code, such as `firstKept`. `cancel` is the path at which a `DELETE` cancels the idempotency key of a request with an unknown outcome. `unanswered` means that the request was passed on and no answer came back, so a retry should have `Paxmesh-Retry`. `details` is what your own state machine adds to its refusal',
   },
 );
 
