@@ -101,7 +101,7 @@ export const base64 = rule<string>('be base64', (value) => {
 });
 
 /** UTF-8 cannot encode half a surrogate pair. */
-function hasLoneSurrogate(text: string): boolean {
+export function hasLoneSurrogate(text: string): boolean {
   return /\p{Surrogate}/u.test(text);
 }
 

@@ -5,20 +5,12 @@
 // are marked (Command.isConverted), and the node that replays them finds the name with `timerOfConverted`. Without that, the
 // timer would stay, and fire a second time.
 import { serialize } from 'node:v8';
-import { type Command, isInternal } from '../../state/format/command.js';
-import { deserializeState } from '../../state/snapshot/object-state.js';
-import type { Moment, Timer, Timers } from '../../state/state-machine.js';
+import type { Timer } from '../../state/state-machine.js';
+import { deserializeState } from '../protocol-1/object-state.js';
 
 /** Every snapshot of such a machine begins with these bytes, which only have the first of its members. */
 const PREFIX = serialize({ version: null }).subarray(0, '\xff\x0fo"\x07version'.length);
 const MEMBERS = 'version,state,lastSum,commandsSinceSum,timers';
-
-/** Returns the name of the timer that proposed a converted command, or undefined if a caller sent the command. */
-export function timerOfConverted(command: Partial<Command>, timers: Timers, now: Moment): string | undefined {
-  if (command.id === undefined || !isInternal({ id: command.id })) return undefined;
-  // If no timer is due, any name makes the machine refuse the command.
-  return timers.due(now, 1)[0]?.name ?? '';
-}
 
 /**
  * Returns a machine's section in protocol 1, or null if it needs no change. A section doesn't say which kind of machine wrote it,

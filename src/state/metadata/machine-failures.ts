@@ -18,10 +18,13 @@ export interface MachineFailures {
 const TYPE_LENGTH_MAX = 64;
 
 /** Returns the member `type` of a command, by which a machine usually selects its function, or null. */
-export function typeOf({ encoding, bytes }: Pick<Command, 'encoding' | 'bytes'>): string | null {
+export function typeOf(
+  { encoding, bytes }: Pick<Command, 'encoding' | 'bytes'>,
+  lengthMax = TYPE_LENGTH_MAX,
+): string | null {
   try {
     const { type } = Object(encoding === 'json' ? JSON.parse(asBuffer(bytes).toString()) : null);
-    return typeof type === 'string' ? type.slice(0, TYPE_LENGTH_MAX) : null;
+    return typeof type === 'string' ? type.slice(0, lengthMax) : null;
   } catch {
     // The command has no type if it isn't JSON, which can be why it has failed.
     return null;

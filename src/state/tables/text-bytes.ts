@@ -38,3 +38,14 @@ export function mix(sum: number): number {
   const whole = Math.imul(half ^ (half >>> 13), 0xc2b2ae35);
   return whole ^ (whole >>> 16);
 }
+
+/** Estimates the length of a value as JSON. */
+export function jsonLengthOf(value: unknown): number {
+  if (typeof value === 'string') return 2 + value.length;
+  if (typeof value !== 'object' || value === null) return 6;
+  let length = 2;
+  if (Array.isArray(value)) for (const item of value) length += jsonLengthOf(item);
+  else
+    for (const name in value) length += name.length + jsonLengthOf((value as Readonly<Record<string, unknown>>)[name]);
+  return length;
+}

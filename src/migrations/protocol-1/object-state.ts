@@ -1,8 +1,8 @@
-// Validates, checksums and restores the state of a machine from `defineMachine`. Its snapshots use the serializer of Node.js,
+// Validates, checksums and restores the state of a machine in protocol 1. Its snapshots use the serializer of Node.js,
 // which silently turns an instance of a class into a plain object, so the walk refuses the types that wouldn't be restored.
 import { DefaultDeserializer } from 'node:v8';
 import { crc32 } from 'node:zlib';
-import { mix, sumOfText } from '../tables/text-bytes.js';
+import { mix, sumOfText } from '../../state/tables/text-bytes.js';
 
 /** Twice the maximum depth of a command. A limit is needed because the serializer can write more levels than it can read back. */
 const DEPTH_MAX = 1000;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deserialize, serialize } from 'node:v8';
 import fc from 'fast-check';
-import { sumOfState } from '../../src/state/snapshot/object-state.js';
+import { sumOfState } from '../../src/migrations/protocol-1/object-state.js';
 
 const sumOf = (state: unknown): number => sumOfState(state).sum;
 

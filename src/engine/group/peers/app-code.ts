@@ -1,0 +1,125 @@
+// Knows which voters can run a command of a machine from `defineMachine`. During a deploy, only some have its machine or its type.
+//
+// Nodes already report the versions of their machines by name (machine-reports.ts), so they report the rest as further names:
+//
+//   shop@2            has the rules of version 2
+//   shop@2:*          and those have one function for all commands
+//   shop@2:1a2b3c4d   and those have a function for the type with this checksum
+import { crc32 } from 'node:zlib';
+import type { NodeId } from '../../../core/ids.js';
+import type { AppCluster, AppMachines, Process } from '../../../state/app-machines.js';
+import { WITH_ROWS } from '../../../state/format/protocol.js';
+import type { ReplicatedState } from '../../../state/replicated-state.js';
+import type { KnownMachine } from '../../messages.js';
+import type { PeerTracker } from './peer-tracker.js';
+
+/** What this component uses. */
+interface Uses {
+  readonly self: Process;
+  readonly replicated: ReplicatedState;
+  readonly tracker: PeerTracker;
+  readonly master: () => NodeId | null;
+  readonly reportOf: (id: NodeId) => { readonly epoch: number; readonly machines: readonly KnownMachine[] } | undefined;
+}
+
+/** The code of one node. */
+interface Code {
+  readonly names: ReadonlySet<string>;
+  /** Equal for equal names. */
+  readonly signature: string;
+}
+
+export function reportedCode(apps: AppMachines | undefined): readonly KnownMachine[] {
+  const names = [...(apps?.code.values() ?? [])].flatMap(({ name, types }) =>
+    [...types].flatMap(([version, list]) => [
+      `${name}@${version}`,
+      ...(list ?? [null]).map((type) => nameOf(name, version, type)),
+    ]),
+  );
+  return names.map((name) => ({ name, version: 1, isRestored: false }));
+}
+
+function nameOf(machine: string, version: number, type: string | null): string {
+  return `${machine}@${version}:${type === null ? '*' : crc32(type).toString(16)}`;
+}
+
+export class AppCode implements AppCluster {
+  readonly self: Process;
+  readonly #group: Uses;
+  readonly #own: readonly KnownMachine[];
+  readonly #codes = new WeakMap<readonly KnownMachine[], Code>();
+
+  constructor(group: Uses) {
+    this.self = group.self;
+    this.#group = group;
+    this.#own = reportedCode(group.replicated.features.apps);
+  }
+
+  readonly isRunning = ({ node, epoch }: Process): boolean => {
+    const isLive = node === this.self.node || this.#group.tracker.isLive(node);
+    return isLive && (this.epochOf(node) ?? epoch) === epoch;
+  };
+
+  epochOf(node: NodeId): number | undefined {
+    return node === this.self.node ? this.self.epoch : this.#group.reportOf(node)?.epoch;
+  }
+
+  /** Whether it makes no difference which voter runs a command, as far as the names tell. */
+  get isUniform(): boolean {
+    const { replicated, tracker } = this.#group;
+    if (replicated.protocol < WITH_ROWS) return true;
+    const { signature } = this.#codeIn(this.#own);
+    for (const { id, role } of tracker.current.members) {
+      const code = role === 'voter' && tracker.isLive(id) ? this.#codeOf(id) : undefined;
+      if (code !== undefined && code.signature !== signature) return false;
+    }
+    return true;
+  }
+
+  /** Returns the live voters that have the machine's rules, the master first. If some of them have the type, it returns only those. */
+  runners(machine: string, type: string | null): readonly NodeId[] {
+    const used = this.#group.replicated.features.apps?.heads.get(machine)?.version ?? 0;
+    const found = this.#voters().flatMap((id) => {
+      const version = used || this.#newestOn(id, machine);
+      const names = this.#codeOf(id)?.names;
+      if (names?.has(`${machine}@${version}`) !== true) return [];
+      return { id, hasType: names.has(nameOf(machine, version, null)) || names.has(nameOf(machine, version, type)) };
+    });
+    const withType = found.filter(({ hasType }) => hasType);
+    return (withType.length > 0 ? withType : found).map(({ id }) => id);
+  }
+
+  /** Returns the process that should compute a machine's next state, or null. It blocks for that, so the master comes last. */
+  rewriter(machine: string, from: number, to: number): Process | null {
+    const has = (id: NodeId, version: number) => this.#codeOf(id)?.names.has(`${machine}@${version}`) === true;
+    const able = this.#voters().filter((id) => has(id, from) && has(id, to) && !this.#group.tracker.isStopping(id));
+    const node = able.find((id) => id !== this.#group.master()) ?? able[0];
+    return node === undefined ? null : { node, epoch: this.epochOf(node) as number };
+  }
+
+  #voters(): readonly NodeId[] {
+    const master = this.#group.master();
+    const ids = this.#group.tracker.liveVoters().map(({ id }) => id);
+    return ids.sort((one, other) => Number(other === master) - Number(one === master));
+  }
+
+  #newestOn(id: NodeId, machine: string): number {
+    if (id === this.self.node) return this.#group.replicated.features.apps?.code.get(machine)?.version ?? 0;
+    return this.#group.reportOf(id)?.machines.find(({ name }) => name === machine)?.version ?? 0;
+  }
+
+  #codeOf(id: NodeId): Code | undefined {
+    const machines = id === this.self.node ? this.#own : this.#group.reportOf(id)?.machines;
+    return machines && this.#codeIn(machines);
+  }
+
+  #codeIn(machines: readonly KnownMachine[]): Code {
+    let code = this.#codes.get(machines);
+    if (code === undefined) {
+      const names = machines.flatMap(({ name }) => (name.includes('@') ? name : []));
+      code = { names: new Set(names), signature: names.sort().join() };
+      this.#codes.set(machines, code);
+    }
+    return code;
+  }
+}

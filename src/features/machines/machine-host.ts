@@ -1,0 +1,229 @@
+// What the commands, queries and migrations of one machine share: its rules, its rows, its indexes and its warnings.
+import type { AnyIndex, IndexKey, Sorted } from '../../../packages/client/src/define-index.js';
+import { messageOf } from '../../base/message-of.js';
+import type { FeatureContext } from '../../state/built-in-machine.js';
+import { WrongReturn } from '../../state/state-machine.js';
+import { RowIndex } from './indexes.js';
+import type { Collection } from './objects/collection.js';
+import { stepTo } from './objects/encoder.js';
+import { Overlays } from './objects/overlay.js';
+import { finish, type SavedTables, save } from './objects/save.js';
+import { type Host, Session, storedKeyOf } from './objects/session.js';
+import { type Catalog, type Head, rowsKind, timersKind } from './rows/catalog.js';
+import type { RowTable } from './rows/row-table.js';
+import { lengthOfStored, tableTagOf } from './rows/stored-value.js';
+import type { Rules } from './rules.js';
+import { type Interrupter, interrupter, isAppRunning, LIMIT_MS, runLimited } from './time-limit.js';
+
+/** What a session has changed, in the form in which the real tables get it. */
+export interface Saved extends SavedTables {
+  readonly session: Session;
+  readonly layout: Head;
+}
+
+/** Only tests and simulations set these. */
+export interface MachineHooks {
+  readonly interrupter?: Interrupter;
+  /** A timer has no caller that would get its error. */
+  readonly timerFailed?: (machine: string, timer: string, error: unknown) => void;
+}
+
+export const LARGE_ROW_LENGTH = 64 * 1024;
+/** A lookup without an index sorts the whole Map. */
+const LARGE_MAP_SIZE = 1000;
+const INDEXED_ROWS_PER_TURN = 2000;
+const WARNINGS_MAX = 100;
+
+export class MachineHost implements Host {
+  readonly name: string;
+  readonly catalog: Catalog;
+  /** By version, newest first. */
+  readonly rules: ReadonlyMap<number, Rules>;
+  readonly newest: Rules;
+  readonly interrupter: Interrupter;
+  readonly hooks: MachineHooks;
+  readonly #group: FeatureContext;
+  readonly #warned = new Set<string>();
+  /** The last list of declared fields that had all those of the running rules. */
+  #completeFields: readonly string[] | null = null;
+  /** The indexes whose `keyOf` has failed in the background. Only lookups try those again, and get the error. */
+  readonly #failedIndexes = new WeakSet<RowIndex>();
+  #isIndexing = false;
+
+  constructor(rules: ReadonlyMap<number, Rules>, catalog: Catalog, group: FeatureContext, hooks: MachineHooks) {
+    this.rules = rules;
+    [this.newest] = [...rules.values()] as [Rules];
+    this.name = this.newest.definition.name;
+    this.catalog = catalog;
+    this.#group = group;
+    this.hooks = hooks;
+    this.interrupter = hooks.interrupter ?? interrupter;
+  }
+
+  /** The version that the state has, or 0 before its first command. */
+  get used(): number {
+    return this.catalog.heads.get(this.name)?.version ?? 0;
+  }
+
+  /** The rules for the state, or undefined if this node lacks them. */
+  get running(): Rules | undefined {
+    return this.rules.get(this.used || this.newest.version);
+  }
+
+  /** Says why `running` is undefined. */
+  get lack(): string {
+    const advice =
+      this.used > this.newest.version ? 'deploy an app that has it' : 'add that definition as upgrade.from';
+    return `machine ${this.name} has the state of version ${this.used}, which this node lacks; ${advice}`;
+  }
+
+  overlays(): Overlays {
+    return new Overlays(this.catalog, this.name);
+  }
+
+  /** Returns quickly whether `complete` would have nothing to do. It can be false although that is so. */
+  get isComplete(): boolean {
+    const head = this.catalog.heads.get(this.name);
+    return head !== undefined && head.version > 0 && head.declared === this.#completeFields;
+  }
+
+  /** Creates the state, or adds the fields that a deploy has added to `initial`. Returns null if there's nothing to do. */
+  complete(overlays: Overlays, { definition, version, fields }: Rules): Saved | null {
+    const { declared, isWhole, version: used } = overlays.layout;
+    const known = new Set(declared);
+    const missing = fields.filter((field) => !known.has(field));
+    if (used > 0 && (isWhole || missing.length === 0)) {
+      this.#completeFields = declared;
+      return null;
+    }
+    if (used === 0) this.createTables(overlays);
+    overlays.layout = { ...overlays.layout, version, declared: [...declared, ...missing] };
+    const [session, initial] = [new Session(overlays, this), definition.initial()];
+    if (used === 0) finish(session.assign(initial));
+    else
+      for (const field of missing)
+        if (session.fields.row(field) === undefined) session.fields.set(field, initial[field]);
+    return this.save(session);
+  }
+
+  createTables(overlays: Overlays): void {
+    const [fields, shared, timers] = [overlays.create().id, overlays.create().id, overlays.create().id];
+    overlays.layout = { ...overlays.layout, fields, shared, timers };
+  }
+
+  /** Throws WrongReturn. */
+  save(session: Session): Saved {
+    const { added, removed } = finish(save(session));
+    return { session, added, removed, layout: session.overlays.layout };
+  }
+
+  /** Repeats the changes in the real tables. No function of the app may be running. */
+  commit({ session, added, removed, layout }: Saved): void {
+    const { catalog, name: machine } = this;
+    if (this.used === 0) {
+      for (const id of [layout.fields, layout.shared]) catalog.register(rowsKind(machine, id));
+      catalog.register(timersKind(machine, layout.timers));
+    }
+    const isRemoved = removed.length === 0 ? undefined : new Set(removed);
+    for (const [id, name, row] of session.writes) {
+      if (isRemoved?.has(id)) continue;
+      catalog.rows(machine, id).table.set(name, row);
+      if (row !== undefined && lengthOfStored(row.value) > LARGE_ROW_LENGTH) this.#warnOfLargeRow(session, id, name);
+    }
+    for (const id of added) catalog.register(rowsKind(machine, id));
+    for (const id of removed) catalog.drop(rowsKind(machine, id));
+    if (layout !== catalog.heads.get(machine)) catalog.setHead(layout);
+  }
+
+  #warnOfLargeRow(session: Session, table: number, name: string): void {
+    if (this.#warned.has(`row ${table} ${name}`) || this.#warned.has(`table ${table}`)) return;
+    const { fields, shared } = session;
+    const field =
+      table === fields.overlay.id ? undefined : [...fields.overlay].find(({ value }) => tableTagOf(value)?.v === table);
+    const row = field && session.placeOfField(field.name) + stepTo(storedKeyOf(name));
+    const place = row ?? session.placeOf(table === shared.overlay.id ? shared : fields, name);
+    const advice = 'move its large collection into a Map or a Set at the top of the state, with an entry for each item';
+    const detail = `${place} is larger than 64 KB, and each command that reads it pays for all of it; ${advice}`;
+    this.#warn(field === undefined ? `row ${table} ${name}` : `table ${table}`, 'large-row', detail);
+  }
+
+  /** Throwing from a callback would end the process, so that only gets a warning. */
+  usedLate(): void {
+    const problem = 'uses the state or the context after its function has returned';
+    if (isAppRunning()) throw new WrongReturn(`it ${problem}; don't keep them in a variable`);
+    this.#warn('late', 'late-call', `a callback ${problem}, which has no effect`);
+  }
+
+  #warn(subject: string, name: string, detail: string): void {
+    if (this.#warned.has(subject) || this.#warned.size === WARNINGS_MAX) return;
+    this.#warned.add(subject);
+    this.#pendingWarnings.push([name, detail]);
+    if (!isAppRunning()) this.flushWarnings();
+  }
+
+  /** The logger must not be interrupted, so a warning from under the time limit waits here. */
+  readonly #pendingWarnings: [name: string, detail: string][] = [];
+
+  flushWarnings(): void {
+    for (const [name, detail] of this.#pendingWarnings.splice(0))
+      this.#group.warn(name, { machine: this.name, detail });
+  }
+
+  readonly lookup = (collection: Collection, keyOf: unknown, start: IndexKey): Sorted | undefined => {
+    const { base, size } = collection.overlay;
+    const session = collection.owner as Session;
+    const field = session.opened.get(collection) as string;
+    const named = this.running?.indexes.get(field)?.find((index) => index.keyOf === keyOf);
+    if (named !== undefined) return base && indexOf(base, named).from(collection, start);
+    if (size > LARGE_MAP_SIZE) {
+      const detail = `a lookup has sorted all ${size} entries of ${session.placeOfField(field)}; name its index in indexes`;
+      this.#warn(`index ${field}`, 'missing-index', detail);
+    }
+    return undefined;
+  };
+
+  /** Brings the indexes up to date in the background, so that no lookup has to sort a whole Map within its time limit. */
+  updateIndexes(): void {
+    if (this.#isIndexing || !this.running?.indexes.size) return;
+    this.#isIndexing = true;
+    setImmediate(() => {
+      this.#isIndexing = false;
+      const index = this.#indexes().find((each) => !each.isCurrent && !this.#failedIndexes.has(each));
+      if (index === undefined) return;
+      try {
+        if (runLimited(this.interrupter, () => index.catchUp(INDEXED_ROWS_PER_TURN), LIMIT_MS) !== null)
+          throw new WrongReturn('it takes more than a second');
+      } catch (error) {
+        this.#failedIndexes.add(index);
+        this.#warn('keyOf', 'index-failed', `the function of an index has failed: ${messageOf(error)}`);
+      }
+      this.updateIndexes();
+    }).unref();
+  }
+
+  #indexes(): readonly RowIndex[] {
+    const fields = this.catalog.find(this.name, this.catalog.headOf(this.name).fields);
+    return [...(this.running?.indexes ?? [])].flatMap(([field, indexes]) => {
+      const tag = tableTagOf(fields?.table.peek(field)?.value);
+      const table = tag && this.catalog.find(this.name, tag.v);
+      return table === undefined ? [] : indexes.map((index) => indexOf(table, index));
+    });
+  }
+}
+
+function indexOf(table: RowTable, { keyOf }: AnyIndex): RowIndex {
+  if (!table.indexes.has(keyOf)) table.indexes.set(keyOf, new RowIndex(table, keyOf));
+  return table.indexes.get(keyOf) as RowIndex;
+}
+
+/** Says what to do about the errors of built-in functions that only take a real Map, Set or object. */
+export function explained(error: unknown): unknown {
+  const { name, message } = Object(error);
+  const isOfView =
+    name === 'DataCloneError' || (name === 'TypeError' && /^Method (Map|Set).* incompatible receiver/.test(message));
+  if (!isOfView) return error;
+  const advice = 'copy a Map or a Set of the state with new Map or new Set first, and the state itself field by field';
+  return new WrongReturn(`${name === 'TypeError' ? message : 'structuredClone has failed'}; ${advice}`, {
+    cause: error,
+  });
+}

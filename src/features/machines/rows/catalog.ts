@@ -1,0 +1,171 @@
+// The tables of all machines in a group. Nothing here knows an app's code, so a node stores, compares and backs up the rows of a
+// machine that it lacks.
+//
+//   kind             one row for each
+//   machine          machine: its version, and the numbers of the tables below
+//   machine-table    table of a machine. Removing this row drops the whole table, whatever its size
+//   @shop.1          field of the state, entry of a Map or a Set in a field, or shared object
+//   @shop!2          timer
+//
+// A field refers to the table of its Map by number, so clearing, replacing or renaming a Map of a million entries changes two or
+// three rows, and a migration can fill new tables for as long as it takes, and switch to them with one small command.
+//
+// A machine never uses a number twice. A table is only dropped when the removal of its row is final, so a later command in the same
+// value would otherwise compute its changes from rows that no node has when it applies them.
+import type { Millis } from '../../../core/ids.js';
+import type { Process, Rewrite, RewriteFailure } from '../../../state/app-machines.js';
+import { RowFormat } from '../../../state/tables/row-format.js';
+import { Table } from '../../../state/tables/table.js';
+import type { Tables } from '../../../state/tables/tables.js';
+import { ROWS, RowTable } from './row-table.js';
+import { TIMERS, TimerTable } from './timer-table.js';
+
+/** Where a machine's state is. */
+export interface Layout {
+  /** The version of the definition that the state belongs to, or 0 while the machine has no rows. */
+  readonly version: number;
+  /** Whether the state is something else than a plain object. It's then the only field, with the name WHOLE. */
+  readonly isWhole: boolean;
+  /** The fields of `initial` that the state has been given. Each is only added once, so that `apply` can delete it. */
+  readonly declared: readonly string[];
+  /** The numbers of its tables. */
+  readonly fields: number;
+  readonly shared: number;
+  readonly timers: number;
+  readonly lastTable: number;
+}
+
+export interface Head extends Layout {
+  readonly name: string;
+  readonly rewrite: RunningRewrite | null;
+  readonly failure: RewriteFailure | null;
+}
+
+export interface RunningRewrite extends Rewrite, Process {
+  /** It has failed if its runner sends nothing until then. */
+  readonly untilMs: Millis;
+  /** The last table number before it began. Those after it are its own. */
+  readonly afterTable: number;
+}
+
+export const WHOLE = '.';
+
+const NO_HEAD: Head = {
+  ...{ name: '', version: 0, isWhole: false, declared: [], fields: 0, shared: 0, timers: 0, lastTable: 0 },
+  ...{ rewrite: null, failure: null },
+};
+
+const HEADS = {
+  kind: 'machine',
+  format: new RowFormat<Head>(
+    {},
+    {
+      ...{ version: null, isWhole: null, declared: null, fields: null, shared: null, timers: null, lastTable: null },
+      ...{ rewrite: null, failure: null },
+    },
+  ),
+  blank: NO_HEAD,
+  nameIn: 'name',
+} as const;
+
+const DIRECTORY = {
+  kind: 'machine-table',
+  format: new RowFormat<{ readonly exists: boolean }>({}, { exists: null }),
+  blank: { exists: false },
+  /** This includes the empty table. */
+  rowBytes: 1500,
+};
+
+const KIND = /^@[a-z][a-z0-9-]*([.!])\d+$/;
+
+export function rowsKind(machine: string, id: number): string {
+  return `@${machine}.${id}`;
+}
+
+export function timersKind(machine: string, id: number): string {
+  return `@${machine}!${id}`;
+}
+
+export class Catalog {
+  /** All heads, including tentative changes. */
+  readonly heads = new Map<string, Head>();
+  readonly #heads: Table<Head>;
+  readonly #directory: Table<{ readonly exists: boolean }>;
+  readonly #tables: Tables;
+  /** By kind. A table only gets an object with its first row. */
+  readonly #opened = new Map<string, RowTable | TimerTable>();
+
+  constructor(tables: Tables) {
+    this.#tables = tables;
+    this.#heads = new Table<Head>(tables, {
+      ...HEADS,
+      onChange: (_, next, name) => void (next === undefined ? this.heads.delete(name) : this.heads.set(name, next)),
+    });
+    this.#directory = new Table(tables, {
+      ...DIRECTORY,
+      ownedBytes: (kind) => this.#opened.get(kind)?.table.bytes ?? 0,
+      onCommit: (_, next, kind) => {
+        if (next === undefined && this.#opened.delete(kind)) tables.drop(kind);
+      },
+    });
+    tables.family = {
+      formatOf: (kind) => ({ '.': ROWS.format, '!': TIMERS.format })[KIND.exec(kind)?.[1] ?? ''],
+      create: (kind) => this.#open(kind).table,
+    };
+  }
+
+  headOf(machine: string): Head {
+    return this.heads.get(machine) ?? { ...NO_HEAD, name: machine };
+  }
+
+  /** Returns undefined for a table that has never had a row. It changes nothing, so it can be interrupted. */
+  find(machine: string, id: number): RowTable | undefined {
+    return this.#opened.get(rowsKind(machine, id)) as RowTable | undefined;
+  }
+
+  findTimers(machine: string): TimerTable | undefined {
+    const id = this.heads.get(machine)?.timers;
+    return id === undefined ? undefined : (this.#opened.get(timersKind(machine, id)) as TimerTable | undefined);
+  }
+
+  /** Returns the number of a machine's rows and timers. */
+  rowCount(machine: string): number {
+    let count = 0;
+    for (const [kind, { table }] of this.#opened)
+      if (kind.startsWith(`@${machine}.`) || kind.startsWith(`@${machine}!`)) count += table.size;
+    return count;
+  }
+
+  // Only commands can call the rest.
+
+  setHead(head: Head): void {
+    this.#heads.set(head.name, head);
+  }
+
+  rows(machine: string, id: number): RowTable {
+    return this.#open(rowsKind(machine, id)) as RowTable;
+  }
+
+  timers(machine: string, id: number): TimerTable {
+    return this.#open(timersKind(machine, id)) as TimerTable;
+  }
+
+  /** Must be called by the first command that writes to a table, unless it has the number of an existing one. */
+  register(kind: string): void {
+    if (this.#directory.get(kind) === undefined) this.#directory.set(kind, { exists: true });
+  }
+
+  /** The command must not write to the table, because that would create it again. */
+  drop(kind: string): void {
+    this.#directory.set(kind, undefined);
+  }
+
+  #open(kind: string): RowTable | TimerTable {
+    let opened = this.#opened.get(kind);
+    if (opened === undefined) {
+      opened = kind.includes('!') ? new TimerTable(this.#tables, kind) : new RowTable(this.#tables, kind);
+      this.#opened.set(kind, opened);
+    }
+    return opened;
+  }
+}

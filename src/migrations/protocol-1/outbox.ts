@@ -1,0 +1,172 @@
+// Protocol 1: the events that a machine had added waited in a table, because its command only ran after its value was chosen.
+//
+//   instance 7   {"type":"pay"}   every node runs `apply`, and puts a row with its events into this table
+//   instance 8   {"op":"due"}     the proposer has run this like any command of a feature. The log gets the oldest events as values
+//                                 of their streams, together with the removal of their rows, so each is appended exactly once
+//
+// A full outbox made machines refuse their commands, so a replay depends on these limits.
+import { BadCommand } from '../../base/checks.js';
+import type { InstanceId, Millis } from '../../core/ids.js';
+import type { FeatureContext, StateFeature, TimedMachine, WriteContext } from '../../state/built-in-machine.js';
+import type { Encoding } from '../../state/format/command.js';
+import type { WaitingValue } from '../../state/snapshot/stream-erasure.js';
+import type { Applied } from '../../state/state-machine.js';
+import { STREAM } from '../../state/stream-values.js';
+import { type Changes, type MemberFormat, RowFormat } from '../../state/tables/row-format.js';
+import { SortedList } from '../../state/tables/sorted-list.js';
+import { Table } from '../../state/tables/table.js';
+import type { TableChanges } from '../../state/tables/tables.js';
+import { bytesOfText } from '../../state/tables/text-bytes.js';
+
+export const outbox: StateFeature<Outbox> = { name: '$outbox', create: (context) => new Outbox(context) };
+
+/** It has passed all checks of an append, so appending it can't fail. */
+export type MachineEvent = WaitingValue;
+
+/** The events of one command. */
+interface CommandEvents {
+  readonly instance: InstanceId;
+  readonly index: number;
+  readonly machine: string;
+  readonly isOfTimer: boolean;
+  readonly events: readonly MachineEvent[];
+}
+
+/** A machine's commands are refused while its waiting events take this much memory, and its timers while their own do. */
+const PENDING_BYTES_MAX = 16 * 1024 * 1024;
+const TIMER_BYTES_MAX = 2 * 1024 * 1024;
+/** Approximate memory of an event, without its texts. */
+const EVENT_BYTES = 200;
+/** One command appends about this much. */
+const APPENDED_BYTES = 256 * 1024;
+
+/**
+ * Events count as memory, but not in the checksum of the tables. Only the proposer's copy gets into the log, so an event with a
+ * wrong `Date.now()` does no harm, and must not make the nodes replace their states. A restore relies on this when it erases
+ * events in a snapshot.
+ */
+const EVENTS: MemberFormat<readonly MachineEvent[]> = {
+  write: (_former, next) => next,
+  read: (_former, written) => written as readonly MachineEvent[],
+  measure(events, size) {
+    size.bytes += bytesOf(events);
+  },
+};
+const KIND = 'outbox';
+const FORMAT = new RowFormat<CommandEvents>({
+  instance: null,
+  index: null,
+  machine: null,
+  isOfTimer: null,
+  events: EVENTS,
+});
+const BLANK: CommandEvents = { instance: 0, index: 0, machine: '', isOfTimer: false, events: [] };
+
+/** The last instance that has appended events, which only nodes of protocol 1 read. It is the only row of its table. */
+const LAST_APPEND = {
+  kind: 'lastEvents',
+  format: new RowFormat<{ readonly instance: InstanceId }>({ instance: null }),
+  blank: { instance: 0 },
+};
+
+export class Outbox implements TimedMachine {
+  readonly dueGrows = true;
+  readonly #rows: Table<CommandEvents>;
+  readonly #lastAppend: Table<{ readonly instance: InstanceId }>;
+  readonly #machines: FeatureContext['machines'];
+  readonly #ordered = new SortedList<CommandEvents>(
+    (one, other) => one.instance - other.instance || one.index - other.index,
+  );
+  /** The size of each machine's events, and under `NAME!` the part that its timers have added. */
+  readonly #bytes = new Map<string, number>();
+
+  constructor({ machines, tables }: FeatureContext) {
+    const onChange = (former: CommandEvents | undefined, next: CommandEvents | undefined): void => {
+      this.#ordered.replace(former, next);
+      if (former !== undefined) this.#count(former, -1);
+      if (next !== undefined) this.#count(next, 1);
+    };
+    this.#rows = new Table(tables, { kind: KIND, format: FORMAT, blank: BLANK, onChange });
+    this.#lastAppend = new Table(tables, LAST_APPEND);
+    this.#machines = machines;
+  }
+
+  get nextExpiryMs(): Millis | null {
+    return this.#rows.size === 0 ? null : 0;
+  }
+
+  get dueAtMs(): Millis | null {
+    return this.nextExpiryMs;
+  }
+
+  hasEventsOf(machine: string): boolean {
+    return (this.#bytes.get(machine) ?? 0) > 0;
+  }
+
+  /** Returns whether the machine must not get the command of a caller, or of a timer. The answer is the same on all nodes. */
+  isFullFor(machine: string, isTimer: boolean): boolean {
+    return (this.#bytes.get(isTimer ? `${machine}!` : machine) ?? 0) >= (isTimer ? TIMER_BYTES_MAX : PENDING_BYTES_MAX);
+  }
+
+  /** Called on every node after a machine has run a command. */
+  add(row: CommandEvents): void {
+    this.#rows.replace(nameOf(row), row);
+  }
+
+  /** Called when a machine is in rows. Only a node that has replayed it with other rules still has events, which never happened. */
+  forget(machine: string): void {
+    for (const row of this.#ordered) if (row.machine === machine) this.#rows.replace(nameOf(row), undefined);
+  }
+
+  /** Appends the oldest events, and removes their rows in the same command. */
+  removeOverdue(context: WriteContext, isOver: () => boolean): void {
+    let bytes = 0;
+    for (const row of this.#ordered) {
+      this.#rows.set(nameOf(row), undefined);
+      this.#lastAppend.set('group', { instance: context.instance });
+      for (const [stream, encoding, text, metadataJson] of row.events) {
+        const value = { stream, encoding, bytes: bytesIn(text, encoding), metadataJson, ttlMs: null };
+        this.#machines.get(STREAM)?.append?.(value, context);
+      }
+      bytes += bytesOf(row.events);
+      if (bytes > APPENDED_BYTES || isOver()) return;
+    }
+  }
+
+  readonly read = (): BadCommand => new BadCommand('the outbox takes no commands');
+  readonly grows = (): boolean => false;
+  readonly run = (): Applied => ({ result: null });
+  readonly query = (): Outbox => this;
+
+  #count({ machine, isOfTimer, events }: CommandEvents, sign: 1 | -1): void {
+    for (const key of isOfTimer ? [machine, `${machine}!`] : [machine])
+      this.#bytes.set(key, (this.#bytes.get(key) ?? 0) + sign * bytesOf(events));
+  }
+}
+
+function bytesIn(text: string, encoding: Encoding): Buffer {
+  return Buffer.from(text, encoding === 'json' ? 'utf8' : encoding);
+}
+
+/** Returns a line of a snapshot of the tables, with each waiting event in it replaced by the result of `change`. */
+export function mapEvents(line: TableChanges, change: (event: MachineEvent) => MachineEvent): TableChanges {
+  const [kind, ...rows] = line;
+  if (kind !== KIND) return line;
+  for (let at = 1; at < rows.length; at += 2) {
+    const row = FORMAT.change({ ...BLANK }, rows[at] as Changes);
+    rows[at] = FORMAT.changes(BLANK, { ...row, events: row.events.map(change) });
+  }
+  return [kind, ...rows];
+}
+
+/** Returns about how much memory the events take, which is more than they add to the log. */
+function bytesOf(events: readonly MachineEvent[]): number {
+  let bytes = 0;
+  for (const [stream, , text, metadataJson] of events)
+    bytes += EVENT_BYTES + stream.length + bytesOfText(text) + (metadataJson?.length ?? 0);
+  return bytes;
+}
+
+function nameOf({ instance, index }: CommandEvents): string {
+  return `${instance}.${index}`;
+}
