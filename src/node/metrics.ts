@@ -31,7 +31,7 @@ export function addNodeMetrics(
   metrics.add({
     name: 'paxmesh_group_state_differences_total',
     type: 'counter',
-    help: 'How often the state of this node differed from that of another node',
+    help: 'How often the state of this node differed from that of another node, or from its own before a restart',
     read: () => node.groupNames.map((group) => [{ group }, node.group(group)?.differences ?? 0] as const),
   });
   metrics.add({

@@ -166,7 +166,7 @@ test('a former sole voter does not overrule the members that have joined since',
     const price = id === 'a' ? priceOnA : 1;
     return [till(() => price)];
   };
-  const cluster = await Cluster.start({ nodes: ['a'], machines });
+  const cluster = await Cluster.start({ nodes: ['a'], machines, allowChangedReplay: ['till'] });
   await sellAndCompare(cluster);
   for (const id of ['b', 'c']) {
     await cluster.join(id, true);

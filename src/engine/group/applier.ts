@@ -7,6 +7,7 @@
 // An entry that this build can't read, because its protocol is too new or it can't be decoded, halts the group until the process
 // ends. The node then stops voting, too, because that entry may have changed the members. It shows no state, and neither trims
 // its log nor takes checkpoints (GroupHealth.isCorrupt), so the build that wrote the entry can continue from the same store.
+// The group halts in the same way if a replay differs from this node's earlier run (guards/replay-check.ts).
 import { MalformedBytes } from '../../base/bytes.js';
 import { messageOf } from '../../base/message-of.js';
 import { CHECKSUM_START } from '../../core/checksum.js';
@@ -20,6 +21,7 @@ import { cannotDecode } from '../errors.js';
 import { APPLY_AGAIN_MS, APPLY_AGAIN_MS_MAX } from '../limits.js';
 import type { Timer } from '../ports.js';
 import type { GroupComponents } from './group-components.js';
+import type { ReplayCheck } from './guards/replay-check.js';
 import { RecordLost } from './log/log-cache.js';
 
 /** What this component uses. */
@@ -35,7 +37,7 @@ type Uses = Pick<
   | 'replicated'
   | 'time'
   | 'trace'
->;
+> & { readonly replayCheck: ReplayCheck };
 
 const READ_ENTRIES = 1000;
 const READ_BYTES = 4 * 1024 * 1024;
@@ -69,7 +71,7 @@ export class Applier {
     return this.#halted;
   }
 
-  /** True once the log has an entry that this build can't read. */
+  /** True once the log has an entry that this build can't read, or its replay has differed. */
   get isHaltFinal(): boolean {
     return this.#isHaltFinal;
   }
@@ -96,7 +98,7 @@ export class Applier {
       return true;
     } catch (error) {
       if (!(error instanceof MalformedBytes || error instanceof ProtocolTooNew)) throw error;
-      this.#haltFinally(instance, error);
+      this.#haltFinally(instance, whyUnreadable(error));
       return false;
     }
   }
@@ -162,10 +164,16 @@ export class Applier {
 
   #apply(entry: Entry): void {
     const { instance } = entry;
-    const { replicated } = this.#group;
+    const { replayCheck, replicated } = this.#group;
     const value = replicated.read(entry.value.bytes);
     const outcomes = replicated.apply(instance, value);
     this.#checksum = entry.checksum;
+    const change = replayCheck.compare(entry);
+    if (change !== null) {
+      this.#haltFinally(instance, change);
+      return;
+    }
+    replayCheck.applied(entry, this.#busy);
     this.#group.entryApplied(entry, value.commands, outcomes);
   }
 
@@ -205,7 +213,7 @@ export class Applier {
     }
     if (this.#isHaltFinal) return;
     if (error instanceof MalformedBytes) {
-      this.#haltFinally(this.applied + 1, error);
+      this.#haltFinally(this.applied + 1, whyUnreadable(error));
       return;
     }
     this.lacksOldRule = error instanceof OldRuleMissing;
@@ -214,10 +222,9 @@ export class Applier {
     this.#retryMs = Math.min(this.#retryMs * 2, APPLY_AGAIN_MS_MAX);
   }
 
-  #haltFinally(instance: InstanceId, error: MalformedBytes | ProtocolTooNew): void {
+  #haltFinally(instance: InstanceId, reason: string): void {
     this.#isHaltFinal = true;
     this.#retry?.cancel();
-    const reason = error instanceof MalformedBytes ? cannotDecode('the entry', error) : error.message;
     this.#group.cannotRead(this.#setHalted(instance, reason));
   }
 
@@ -232,4 +239,8 @@ export class Applier {
     if (this.#closed || this.#busy) return;
     await this.catchUp();
   }
+}
+
+function whyUnreadable(error: MalformedBytes | ProtocolTooNew): string {
+  return error instanceof MalformedBytes ? cannotDecode('the entry', error) : error.message;
 }

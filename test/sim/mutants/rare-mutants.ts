@@ -442,6 +442,18 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a founder that is not listed asks to join after a restart, although its store failed to record that',
   ),
   scripted(
+    'a replay with other outcomes is served',
+    { 'changed-replays-halt': never },
+    'test/engine/replay.test.ts',
+    'an edit that revives a refused command halts the group after a crash, until the former code is back',
+  ),
+  scripted(
+    'a correct replay halts a node that the majority has overruled',
+    { 'overruled-records-do-not-count': instead('') },
+    'test/engine/replay.test.ts',
+    'a node that the majority has overruled is repaired, even if it restarts with the right code first',
+  ),
+  scripted(
     'a difference from an outage is only logged',
     { 'differences-outlast-an-outage': skip },
     'test/engine/findings-and-failures.test.ts',

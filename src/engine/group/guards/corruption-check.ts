@@ -7,7 +7,6 @@
 //
 // - No checksum has a majority.
 // - The two nodes run different versions of a machine.
-// - Replaying the log after a restart gives a different state from the one that this node had when it stopped.
 //
 // The members can change between an instance and the comparison of its checksums, so a checksum needs a majority of both the voters
 // at its instance and the newest ones. Either alone could spread a wrong state: a former minority can become the majority when
@@ -19,24 +18,16 @@ import type { StateSum } from '../../messages.js';
 import type { GroupComponents } from '../group-components.js';
 import { DIFFERENCE_VARIABLE, type Difference } from './difference.js';
 import type { GroupHealth } from './group-health.js';
+import type { ReplayCheck } from './replay-check.js';
 
 /** What this component uses. */
-type Uses = Pick<GroupComponents, 'clock' | 'loop' | 'replicated' | 'self' | 'trace' | 'tracker'>;
+type Uses = Pick<GroupComponents, 'clock' | 'loop' | 'replicated' | 'self' | 'trace' | 'tracker'> & {
+  readonly replayCheck: ReplayCheck;
+};
 
 /** A checksum is computed after instances whose id is a multiple of this. */
 export const SUM_EVERY_INSTANCES = 64;
 const SUMS_KEPT = 128;
-/** Variable with the digests at the last clean stop. See Stopped. */
-export const STOPPED_VARIABLE = 'stopped';
-
-/** The digests of the user's machines when the last process stopped. */
-interface Stopped {
-  /** The last applied instance. */
-  readonly version: InstanceId;
-  /** Covers the log up to that instance, because a recovered group can have different values under the same ids. */
-  readonly checksum: number;
-  readonly digests: readonly MachineDigest[];
-}
 
 /** One of this node's checksums. */
 interface OwnSum {
@@ -61,7 +52,6 @@ export class CorruptionCheck {
   readonly #traced = new Map<InstanceId, Majority>();
   /** The last difference that was logged for each peer with other versions of the machines. */
   readonly #acrossVersions = new Map<NodeId, string>();
-  #stopped: Stopped | null = null;
   /** Number of differences that this process has found. */
   differences = 0;
 
@@ -75,13 +65,7 @@ export class CorruptionCheck {
     return [...this.#ownSums.values()].at(-1)?.mine ?? null;
   }
 
-  /** Must be called before the log is replayed. */
-  loaded(variables: ReadonlyMap<string, string>): void {
-    this.#stopped = JSON.parse(variables.get(STOPPED_VARIABLE) ?? 'null');
-  }
-
   applied(instance: InstanceId): void {
-    if (instance === this.#stopped?.version) this.#compareWithStopped(this.#stopped);
     if (instance % SUM_EVERY_INSTANCES !== 0) return;
     const digests = this.#digests(instance);
     if (digests === null) return;
@@ -90,17 +74,6 @@ export class CorruptionCheck {
     this.#ownSums.set(instance, { mine, membership: replicated.membership.membership });
     dropOldest(this.#ownSums);
     this.#compare(instance);
-  }
-
-  /**
-   * The digests to store when this node stops, which the next process must reproduce when it replays the log. Null if there's
-   * nothing to compare.
-   */
-  get stopped(): Stopped | null {
-    const { applied, codeVersions, metadata } = this.#group.replicated;
-    if (codeVersions.size === 0 || this.#health.isCorrupt) return null;
-    const digests = this.#digests(applied)?.filter(({ name }) => codeVersions.has(name));
-    return digests === undefined ? null : { version: applied, checksum: metadata.checksum, digests };
   }
 
   #digests(instance: InstanceId): readonly MachineDigest[] | null {
@@ -113,20 +86,6 @@ export class CorruptionCheck {
       trace({ name: 'digest-failed', level: 'error', fields: { instance, reason: String(error) } });
       return null;
     }
-  }
-
-  /**
-   * Compares the replayed state with the one at the last stop. If a deploy changes what old commands do, every node replays them
-   * the same wrong way, so comparing with peers would find nothing.
-   */
-  #compareWithStopped({ version: instance, checksum, digests }: Stopped): void {
-    if (checksum !== this.#group.replicated.metadata.checksum) return;
-    const pairs = pairsOf({ digests: this.#digests(instance) ?? [] }, { digests });
-    const machines = pairs.flatMap(([own, former]) => (own.digest === former.digest ? [] : own.name)).join(', ');
-    if (machines === '') return;
-    this.differences++;
-    const detail = `replaying the log has given ${machines} another state than before this node stopped; deploy the former code again, and make each change of apply or digest wait for a new version`;
-    this.#group.trace({ name: 'state-differs', level: 'error', fields: { instance, machines, detail } });
   }
 
   heard(peer: NodeId, state: StateSum): void {
@@ -218,6 +177,7 @@ export class CorruptionCheck {
     const { replicated, clock, tracker } = this.#group;
     if (replicated.machineWithoutSnapshot !== null) {
       const machine = replicated.machineWithoutSnapshot;
+      this.#group.replayCheck.discard();
       this.#health.suspend(
         'halted',
         `the state differed from the majority's after instance ${found.version}, and cannot be replaced, because machine ${machine} does not support snapshots; restart this node`,

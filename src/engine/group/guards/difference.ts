@@ -20,6 +20,8 @@ export interface Difference {
   readonly at: string;
   /** The instance of the checkpoint that has replaced this node's state, or null until then. */
   readonly replacedAt: InstanceId | null;
+  /** Set if the state differed from this node's own before a crash (replay-check.ts). The checksums are then 0. */
+  readonly isOfReplay?: true;
 }
 
 /** Variable with the last difference. */
@@ -33,7 +35,11 @@ export function differenceIn(variables: ReadonlyMap<string, string>, gid: string
 }
 
 /** Says what differed, and when. */
-export function describeDifference({ version, machines }: Difference): string {
+export function describeDifference({ version, machines, isOfReplay }: Difference): string {
   const what = machines.length === 0 ? 'the state' : `the state of ${machines.join(' and ')}`;
+  if (isOfReplay) {
+    const advice = 'if its rules were edited, deploy the former code again, and make the change as a new version';
+    return `${what} after replaying instance ${version} differed from that before the restart (${advice})`;
+  }
   return `${what} differed from the majority's after instance ${version}`;
 }

@@ -10,6 +10,7 @@ import { BLOCK_BYTES, type LogStore, type VariableWrite } from '../../log-store.
 import type { CheckpointLabel } from '../../messages.js';
 import type { Clock } from '../../ports.js';
 import type { CheckpointView } from '../../views.js';
+import type { MachineSums } from '../guards/answer-sums.js';
 import { formatChecksum } from './checksum.js';
 
 export interface Checkpoint extends CheckpointLabel {
@@ -25,6 +26,8 @@ export interface Checkpoint extends CheckpointLabel {
   readonly isPartial?: boolean;
   /** The versions of the users' machines in the app that wrote it. Absent if it comes from a peer or a backup. */
   readonly versions?: Readonly<Record<string, number>>;
+  /** The checksums of the machines' answers so far. Absent if it comes from a peer or a backup. */
+  readonly answers?: MachineSums;
   /** Where the node starts if it can't start from this one: see `CheckpointWriter.former`. */
   readonly former?: Checkpoint | undefined;
 }
