@@ -21,7 +21,6 @@ import { cannotDecode } from '../errors.js';
 import { APPLY_AGAIN_MS, APPLY_AGAIN_MS_MAX } from '../limits.js';
 import type { Timer } from '../ports.js';
 import type { GroupComponents } from './group-components.js';
-import type { ReplayCheck } from './guards/replay-check.js';
 import { RecordLost } from './log/log-cache.js';
 
 /** What this component uses. */
@@ -38,6 +37,12 @@ type Uses = Pick<
   | 'time'
   | 'trace'
 > & { readonly replayCheck: ReplayCheck };
+
+/** See guards/replay-check.ts. */
+interface ReplayCheck {
+  compare(entry: Entry): string | null;
+  applied(entry: Entry, isLate: boolean): void;
+}
 
 const READ_ENTRIES = 1000;
 const READ_BYTES = 4 * 1024 * 1024;

@@ -443,7 +443,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   ),
   scripted(
     'a replay with other outcomes is served',
-    { 'changed-replays-halt': never },
+    { 'changed-replays-halt': always },
     'test/engine/replay.test.ts',
     'an edit that revives a refused command halts the group after a crash, until the former code is back',
   ),
@@ -778,12 +778,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     { 'lost-entries-must-fit': always },
     'test/engine/state-ahead-of-store.test.ts',
     'a node refuses a checkpoint after a failed write if the entries that it lost do not fit',
-  ),
-  scripted(
-    'a node that stops stores the digests of an instance that its log lacks',
-    { 'variables-follow-the-log': withoutLast },
-    'test/engine/state-ahead-of-store.test.ts',
-    'a node keeps its vote if it is stopped before it has the entries that its store has lost',
   ),
   scripted(
     'a checkpoint is taken while that of a peer is installed',

@@ -1,9 +1,7 @@
 // A running checksum of what each of the users' machines has answered, for replay-check.ts.
 import type { InstanceId } from '../../../core/ids.js';
 import { type FinalOutcome, REFUSAL_CODES } from '../../../state/outcome.js';
-
-/** A checksum for each machine. Two checksums can only be compared if they have the same basis. */
-export type MachineSums = Readonly<Record<string, readonly [basis: number, sum: number]>>;
+import type { MachineSums } from '../log/checkpoint.js';
 
 /** Limit for the values of one result. Every node sums every result, so all larger ones count as equal. */
 const VALUES_MAX = 64;

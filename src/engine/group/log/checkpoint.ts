@@ -10,8 +10,10 @@ import { BLOCK_BYTES, type LogStore, type VariableWrite } from '../../log-store.
 import type { CheckpointLabel } from '../../messages.js';
 import type { Clock } from '../../ports.js';
 import type { CheckpointView } from '../../views.js';
-import type { MachineSums } from '../guards/answer-sums.js';
 import { formatChecksum } from './checksum.js';
+
+/** A checksum for each machine. Two checksums can only be compared if they have the same basis. */
+export type MachineSums = Readonly<Record<string, readonly [basis: number, sum: number]>>;
 
 export interface Checkpoint extends CheckpointLabel {
   readonly name: string;
