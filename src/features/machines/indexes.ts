@@ -50,9 +50,9 @@ export class RowIndex {
 
   /** Merges the sorted rows with those that the running commands might have changed. */
   *from(collection: Collection, start: IndexKey): Sorted {
-    const { held, overlay, owner } = collection;
+    const { overlay, owner, rows } = collection;
     this.catchUp(Number.POSITIVE_INFINITY);
-    const names = new Set([...held.map(({ row }) => row.name), ...overlay.changed.keys(), ...this.#unsorted]);
+    const names = new Set([...rows.map(({ name }) => name), ...overlay.changed.keys(), ...this.#unsorted]);
     const own = [...names].flatMap((name) => {
       const row = overlay.get(name);
       const at = row && indexKeyOf(this.#keyOf, collection.valueIn(row), owner.keyOf(name));

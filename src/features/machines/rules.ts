@@ -62,8 +62,9 @@ export function problemOf(definition: AnyMachine): string | null {
   }
   for (const [field, list] of indexesOf(definition)) {
     const place = field === WHOLE ? 'the state' : `state.${field}`;
-    if (typeOf(field === WHOLE ? state : state[field]) !== 'Map')
-      return `${name} has indexes for ${place}, which is not a Map in initial`;
+    // A field can also get its Map later.
+    const type = typeOf((field === WHOLE ? state : state[field]) ?? new Map());
+    if (type !== 'Map' && list?.length > 0) return `${name} has indexes for ${place}, which is not a Map`;
     if (!Array.isArray(list) || list.some((index) => typeof index?.keyOf !== 'function'))
       return `the indexes of ${name} for ${place} must be an array of results of defineIndex`;
   }

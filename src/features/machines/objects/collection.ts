@@ -7,23 +7,11 @@ import type { Row } from '../rows/row-table.js';
 import type { Copies } from './copies.js';
 import type { Overlay } from './overlay.js';
 
-/** A value that the function has read or set. */
-export interface Held {
-  readonly row: Row;
-  value: unknown;
-  /** What has made the value, and the range of its objects there. Null if the value must be encoded in any case. */
-  copies: Copies | null;
-  readonly from: number;
-  readonly to: number;
-  /** Whether the row is in the overlay, but not yet among the writes. */
-  readonly isNew: boolean;
-  isDeleted: boolean;
-}
+/** The marks of a value that must be encoded in any case. That of a new one is in the overlay, but not yet among the writes. */
+export const [SET, NEW, DELETED] = [-1, -2, -3];
 
 /** What a collection uses of its Session. */
 export interface Owner {
-  /** Returns the row with its value as an object. */
-  hold(row: Row, collection: Collection): Held;
   mustBeOpen(): void;
   mustAllowChanges(): void;
   createTable(): Overlay;
@@ -38,16 +26,27 @@ const FEW = 8;
 
 export class Collection {
   readonly owner: Owner;
+  readonly copies: Copies;
   /** `clear` replaces it. */
   overlay: Overlay;
-  held: Held[] = [];
+  /**
+   * What the function has read or set, in three lists, because an object for each would take most of a scan's time. A mark is the
+   * position of the value's objects in `copies.inner`, or else SET, NEW or DELETED.
+   */
+  rows: Row[] = [];
+  values: unknown[] = [];
+  marks: number[] = [];
+  readonly #prepare: ((row: Row) => object | undefined) | undefined;
   /** A row with a higher order isn't held, so the first scan needs no lookups, and `#byOrder` stays empty. */
   #lastHeld = 0;
-  #byOrder: Map<number, Held> | undefined;
+  #byOrder: Map<number, number> | undefined;
 
-  constructor(owner: Owner, overlay: Overlay) {
+  /** `prepare` is called before a row is copied, and can return an object to use in place of a copy. */
+  constructor(owner: Owner, overlay: Overlay, copies: Copies, prepare?: (row: Row) => object | undefined) {
     this.owner = owner;
     this.overlay = overlay;
+    this.copies = copies;
+    this.#prepare = prepare;
   }
 
   row(name: string): Row | undefined {
@@ -61,32 +60,36 @@ export class Collection {
   }
 
   valueIn(row: Row): unknown {
-    const held = this.#find(row);
-    if (held !== undefined) return held.value;
+    const at = this.#find(row);
+    if (at >= 0) return this.values[at];
     const { value } = row;
-    return typeof value === 'object' && value !== null ? this.#add(this.owner.hold(row, this)).value : value;
+    if (typeof value !== 'object' || value === null) return value;
+    const prepared = this.#prepare?.(row);
+    if (prepared !== undefined) return this.#hold(row, prepared, SET);
+    const from = this.copies.inner.length;
+    return this.#hold(row, this.copies.copy(value), from);
   }
 
   set(name: string, value: unknown): void {
     this.owner.mustAllowChanges();
     const former = this.overlay.get(name);
-    const held = former && this.#find(former);
-    if (held !== undefined) {
-      held.value = value;
-      held.copies = null;
+    const at = former === undefined ? -1 : this.#find(former);
+    if (at >= 0) {
+      this.values[at] = value;
+      if (this.marks[at] !== NEW) this.marks[at] = SET;
       return;
     }
     const row = former ?? { name, value: null, order: this.overlay.nextOrder, holders: 0 };
     if (former === undefined) this.owner.change(this.overlay, name, row, true);
-    this.#add({ row, value, copies: null, from: 0, to: 0, isNew: former === undefined, isDeleted: false });
+    this.#hold(row, value, former === undefined ? NEW : SET);
   }
 
   delete(name: string): boolean {
     this.owner.mustAllowChanges();
     const row = this.overlay.get(name);
     if (row === undefined) return false;
-    const held = this.#find(row);
-    if (held !== undefined) held.isDeleted = true;
+    const at = this.#find(row);
+    if (at >= 0) this.marks[at] = DELETED;
     this.owner.change(this.overlay, name, undefined);
     return true;
   }
@@ -96,26 +99,32 @@ export class Collection {
     this.owner.mustAllowChanges();
     if (this.overlay.size === 0) return;
     this.overlay = this.owner.createTable();
-    this.held = [];
+    [this.rows, this.values, this.marks] = [[], [], []];
     this.#lastHeld = 0;
     this.#byOrder = undefined;
   }
 
-  #add(held: Held): Held {
-    this.held.push(held);
-    if (held.row.order > this.#lastHeld) this.#lastHeld = held.row.order;
-    return held;
+  /** Returns whether the value at this position is a copy that the function hasn't changed. */
+  isUnchanged(at: number): boolean {
+    const mark = this.marks[at] as number;
+    return mark >= 0 && this.copies.isUnchanged(this.values[at], (this.rows[at] as Row).value, mark);
   }
 
-  #find({ order }: Row): Held | undefined {
-    if (order > this.#lastHeld) return undefined;
-    const { held } = this;
-    if (held.length <= FEW) return held.find(({ row }) => row.order === order);
+  #hold(row: Row, value: unknown, mark: number): unknown {
+    this.rows.push(row);
+    this.values.push(value);
+    this.marks.push(mark);
+    if (row.order > this.#lastHeld) this.#lastHeld = row.order;
+    return value;
+  }
+
+  /** Returns the row's position in the lists, or -1. */
+  #find({ order }: Row): number {
+    if (order > this.#lastHeld) return -1;
+    const { rows } = this;
+    if (rows.length <= FEW) return rows.findIndex((row) => row.order === order);
     this.#byOrder ??= new Map();
-    for (let at = this.#byOrder.size; at < held.length; at++) {
-      const each = held[at] as Held;
-      this.#byOrder.set(each.row.order, each);
-    }
-    return this.#byOrder.get(order);
+    for (let at = this.#byOrder.size; at < rows.length; at++) this.#byOrder.set((rows[at] as Row).order, at);
+    return this.#byOrder.get(order) ?? -1;
   }
 }

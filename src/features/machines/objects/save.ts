@@ -4,10 +4,12 @@
 // row, the object becomes shared, and the encoding begins again, because its first place was already written as a plain copy. Only
 // the pass that finds no new sharing changes any row.
 //
-// The functions yield after each row, so that a migration can let other work run. A command runs them to the end.
+// The functions yield every few rows, so that a migration can let other work run. A command runs them to the end.
 import { WrongReturn } from '../../../state/state-machine.js';
-import { forEachShared, isSameStored, type Stored, tableTagOf } from '../rows/stored-value.js';
-import type { Collection, Held } from './collection.js';
+import type { Row } from '../rows/row-table.js';
+import { forEachShared, isSameStored, type Stored, type StoredObject, tableTagOf } from '../rows/stored-value.js';
+import { type Collection, DELETED, NEW, SET } from './collection.js';
+import { hasIdentity } from './copies.js';
 import { encode, type Link, stepTo, typeOf } from './encoder.js';
 import type { Overlay } from './overlay.js';
 import type { Session } from './session.js';
@@ -21,13 +23,16 @@ export interface SavedTables {
 
 /** A real Map or Set that has been put into a field. */
 interface Replacement {
-  readonly field: Held;
+  readonly field: Row;
+  readonly isNew: boolean;
   readonly tag: string;
   readonly entries: ReadonlyMap<string, Stored>;
 }
 
 /** A scan of unchanged rows would spend most of its time on yielding after each. */
-const ROWS_PER_STEP = 64;
+function isPause(at: number): boolean {
+  return at % 64 === 63;
+}
 
 /** Throws WrongReturn. */
 export function* save(session: Session): Generator<void, SavedTables> {
@@ -57,11 +62,10 @@ class Pass {
   /** Where each newly shared object was found, for errors. */
   readonly #places: Map<number, string>;
   readonly #seen = new Set<object>();
-  readonly #unchanged: Held[] = [];
-  readonly #values: [overlay: Overlay, held: Held, value: Stored][] = [];
+  readonly #values: [overlay: Overlay, row: Row, value: Stored, isNew: boolean][] = [];
   readonly #replacements: Replacement[] = [];
-  /** The tables whose view is in a field. */
-  readonly #kept = new Set<number>();
+  /** The collections whose view is in a field. */
+  readonly #kept: Collection[] = [];
   #place: () => string = () => 'state';
   #hasNewSharing = false;
 
@@ -73,52 +77,63 @@ class Pass {
   /** Returns false if it has found an object that is newly shared. */
   *encodeAll(): Generator<void, boolean> {
     const { fields, ids, shared } = this.#session;
-    for (const field of fields.held) {
-      if (field.isDeleted) continue;
-      const type = field.copies === null ? typeOf(field.value) : '';
-      if ((type === 'Map' || type === 'Set') && this.#linkField(field) === undefined)
-        yield* this.#encodeTable(field, type);
-      else yield this.#encodeRow(fields, field);
+    for (let at = 0; at < fields.rows.length; at++) {
+      const mark = fields.marks[at] as number;
+      const type = mark === SET || mark === NEW ? typeOf(fields.values[at]) : '';
+      if ((type === 'Map' || type === 'Set') && this.#linkField(at) === undefined) yield* this.#encodeTable(at, type);
+      else this.#encodeRow(fields, at);
+      if (isPause(at)) yield;
     }
-    for (const held of shared.held) yield this.#encodeRow(shared, held);
-    if (this.#seen.size > 0 || ids.size > 0) {
-      for (const held of this.#unchanged) if (this.#findSharing(held)) yield;
+    for (let at = 0; at < shared.rows.length; at++) yield this.#encodeRow(shared, at);
+    if (this.#seen.size === 0 && ids.size === 0) return true;
+    for (const collection of [fields, shared, ...this.#kept]) {
+      for (let at = 0; at < collection.rows.length; at++) {
+        this.#findSharing(collection, at);
+        if (isPause(at)) yield;
+      }
     }
     return !this.#hasNewSharing;
   }
 
-  #linkField({ row, value }: Held): number | undefined {
-    this.#place = () => this.#session.placeOfField(row.name);
-    return this.#link(value as object);
+  #linkField(at: number): number | undefined {
+    const { rows, values } = this.#session.fields;
+    this.#place = () => this.#session.placeOfField((rows[at] as Row).name);
+    return this.#link(values[at] as object);
   }
 
-  *#encodeTable(field: Held, type: string): Generator<void> {
+  *#encodeTable(at: number, type: string): Generator<void> {
     const session = this.#session;
-    const [tag, collection] = [`${type}Rows`, collectionOf(field.value)];
+    const { marks, overlay, rows, values } = session.fields;
+    const [field, tag, isNew] = [rows[at] as Row, `${type}Rows`, marks[at] === NEW];
+    const collection = collectionOf(values[at]);
     if (collection?.owner === session) {
-      const { held, overlay } = collection;
-      this.#kept.add(overlay.id);
-      this.#values.push([session.fields.overlay, field, { $: tag, v: overlay.id }]);
-      for (let at = 0; at < held.length; at++) {
-        const each = held[at] as Held;
-        if (!each.isDeleted) this.#encodeRow(collection, each);
-        if (at % ROWS_PER_STEP === 0) yield;
+      this.#kept.push(collection);
+      this.#values.push([overlay, field, { $: tag, v: collection.overlay.id }, isNew]);
+      for (let entry = 0; entry < collection.rows.length; entry++) {
+        this.#encodeRow(collection, entry);
+        if (isPause(entry)) yield;
       }
       return;
     }
     const entries = new Map<string, Stored>();
     const sharedBefore = session.ids.size;
-    for (const [key, value] of (field.value as Map<unknown, unknown>).entries()) {
-      this.#place = () => session.placeOfField(field.row.name) + stepTo(key);
-      yield void entries.set(session.nameOf(key, true), type === 'Map' ? encode(value, this.#link, this.#place) : null);
+    for (const [key, value] of (values[at] as Map<unknown, unknown>).entries()) {
+      this.#place = () => session.placeOfField(field.name) + stepTo(key);
+      entries.set(session.nameOf(key, true), type === 'Map' ? encode(value, this.#link, this.#place) : null);
+      yield;
     }
     if (session.ids.size > sharedBefore) this.#hasNewSharing = true;
-    this.#replacements.push({ field, tag, entries });
+    this.#replacements.push({ field, isNew, tag, entries });
   }
 
-  #encodeRow(collection: Collection, held: Held): void {
-    const { row, value, copies, from } = held;
-    if (copies?.isUnchanged(value, row.value, from)) return void this.#unchanged.push(held);
+  #encodeRow(collection: Collection, at: number): void {
+    const { marks } = collection;
+    if (marks[at] === DELETED || collection.isUnchanged(at)) return;
+    if (marks[at] !== NEW) marks[at] = SET;
+    this.#encodeChanged(collection, collection.rows[at] as Row, collection.values[at], marks[at] === NEW);
+  }
+
+  #encodeChanged(collection: Collection, row: Row, value: unknown, isNew: boolean): void {
     const session = this.#session;
     let link = this.#link;
     this.#place = () => session.placeOf(collection, row.name);
@@ -128,7 +143,7 @@ class Pass {
       link = (object) => (calls++ === 0 ? undefined : this.#link(object));
       this.#place = () => this.#places.get(Number(row.name)) ?? session.placeOf(collection, row.name);
     }
-    this.#values.push([collection.overlay, held, encode(value, link, this.#place)]);
+    this.#values.push([collection.overlay, row, encode(value, link, this.#place), isNew]);
   }
 
   readonly #link: Link = (object) => {
@@ -144,39 +159,52 @@ class Pass {
     return id;
   }
 
-  /** Returns whether an object of an unchanged row has got a second place. That row must then refer to it, too. */
-  #findSharing(held: Held): boolean {
-    const { ids, shared } = this.#session;
-    const { objects } = held.copies as NonNullable<Held['copies']>;
-    for (let at = held.from; at < held.to; at++) {
-      const object = objects[at] as object;
-      if (!this.#seen.has(object) && !ids.has(object)) continue;
-      if (object === held.value && shared.overlay.get(held.row.name) === held.row) continue;
-      this.#share(object);
-      held.copies = null;
+  /** If an object of an unchanged row has got a second place, that row must refer to it, too. */
+  #findSharing(collection: Collection, at: number): void {
+    const { copies, marks, rows, values } = collection;
+    const from = marks[at] as number;
+    if (from < 0) return;
+    let isShared =
+      collection !== this.#session.shared &&
+      this.#isElsewhere(values[at]) &&
+      hasIdentity((rows[at] as Row).value as StoredObject);
+    if (isShared) this.#share(values[at] as object);
+    // The comparison also finds the end of the row's objects.
+    if (from < copies.inner.length && collection.isUnchanged(at)) {
+      for (const object of copies.inner.slice(from, copies.at)) {
+        if (!this.#isElsewhere(object)) continue;
+        this.#share(object);
+        isShared = true;
+      }
     }
-    return held.copies === null;
+    if (isShared) marks[at] = SET;
+  }
+
+  #isElsewhere(object: unknown): boolean {
+    const { ids } = this.#session;
+    return this.#seen.has(object as object) || (ids.size > 0 && ids.has(object as object));
   }
 
   *write(): Generator<void> {
-    for (const [overlay, held, value] of this.#values) yield this.#writeRow(overlay, held, value);
-    for (const { field, tag, entries } of this.#replacements) {
-      const overlay = this.#tableFor(field, entries.size);
+    for (const [overlay, row, value, isNew] of this.#values) yield this.#writeRow(overlay, row, value, isNew);
+    const kept = new Set(this.#replacements.length === 0 ? [] : this.#kept.map(({ overlay }) => overlay.id));
+    for (const { field, isNew, tag, entries } of this.#replacements) {
+      const overlay = this.#tableFor(field, entries.size, kept);
       yield* this.#replaceRows(overlay, entries);
-      this.#writeRow(this.#session.fields.overlay, field, { $: tag, v: overlay.id });
+      this.#writeRow(this.#session.fields.overlay, field, { $: tag, v: overlay.id }, isNew);
     }
   }
 
-  #writeRow(overlay: Overlay, { row, isNew }: Held, value: Stored): void {
+  #writeRow(overlay: Overlay, row: Row, value: Stored, isNew: boolean): void {
     if (!isNew && isSameStored(row.value, value)) return;
     this.#session.change(overlay, row.name, { name: row.name, value, order: row.order, holders: row.holders });
   }
 
   /** Reuses the field's table, so that a filter only costs its deletions, unless those would be more than what remains. */
-  #tableFor({ row }: Held, size: number): Overlay {
+  #tableFor(row: Row, size: number, kept: ReadonlySet<number>): Overlay {
     const session = this.#session;
     const id = tableTagOf(row.value)?.v ?? session.formerTables.get(row.name);
-    const former = id === undefined || this.#kept.has(id) ? undefined : session.overlays.of(id);
+    const former = id === undefined || kept.has(id) ? undefined : session.overlays.of(id);
     return former !== undefined && former.size <= 2 * size ? former : session.createTable();
   }
 
@@ -221,7 +249,7 @@ function* collectShared(
     forEachShared(overlay.get(String(id))?.value, visit);
     isDone.set(id, true);
   };
-  for (const { row } of shared.held) yield visit(Number(row.name));
+  for (const { name } of shared.rows) yield visit(Number(name));
   for (const [id, gained] of holdersGained) {
     // Removing a row adds the objects in it to the end again.
     holdersGained.delete(id);

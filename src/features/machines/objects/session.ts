@@ -12,7 +12,7 @@ import { WrongReturn } from '../../../state/state-machine.js';
 import { WHOLE } from '../rows/catalog.js';
 import type { Row } from '../rows/row-table.js';
 import { forEachShared, type Stored, tableTagOf } from '../rows/stored-value.js';
-import { Collection, type Held, type Owner } from './collection.js';
+import { Collection, type Owner, SET } from './collection.js';
 import { Copies } from './copies.js';
 import { encode, stepTo, typeOf } from './encoder.js';
 import type { Overlay, Overlays } from './overlay.js';
@@ -52,15 +52,21 @@ export class Session implements Owner {
   isQuery = false;
   isOpen = true;
   readonly #host: Host;
-  readonly #copies = new Copies((id) => this.#sharedObject(id));
   #proxy: object | undefined;
 
   constructor(overlays: Overlays, host: Host) {
     this.overlays = overlays;
     this.#host = host;
     this.lastTableBefore = overlays.layout.lastTable;
-    this.fields = new Collection(this, overlays.of(overlays.layout.fields));
-    this.shared = new Collection(this, overlays.of(overlays.layout.shared));
+    const sharedObject = (id: number): object => this.#sharedObject(id);
+    this.fields = new Collection(this, overlays.of(overlays.layout.fields), new Copies(sharedObject), (row) =>
+      this.#viewOf(row),
+    );
+    this.shared = new Collection(this, overlays.of(overlays.layout.shared), new Copies(sharedObject), ({ value }) => {
+      // The objects in it must be copied first, or their own would end up among those of this row.
+      forEachShared(value, sharedObject);
+      return undefined;
+    });
   }
 
   get state(): unknown {
@@ -79,18 +85,13 @@ export class Session implements Owner {
     else for (const name of Object.keys(state)) yield this.fields.set(name, Reflect.get(state, name));
   }
 
-  hold(row: Row, collection: Collection): Held {
-    const tag = collection === this.fields ? tableTagOf(row.value) : undefined;
-    if (tag !== undefined) {
-      const entries = new Collection(this, this.overlays.of(tag.v));
-      this.opened.set(entries, row.name);
-      const value = tag.$ === 'MapRows' ? new MapView(entries, this.#host.lookup) : new SetView(entries);
-      return { row, value, copies: null, from: 0, to: 0, isNew: false, isDeleted: false };
-    }
-    const copies = collection === this.shared ? new Copies((id) => this.#sharedObject(id)) : this.#copies;
-    const from = copies.objects.length;
-    const value = copies.copy(row.value);
-    return { row, value, copies, from, to: copies.objects.length, isNew: false, isDeleted: false };
+  /** Returns the view of the table in a field's row, or undefined if the row has a plain value. */
+  #viewOf({ name, value }: Row): object | undefined {
+    const tag = tableTagOf(value);
+    if (tag === undefined) return undefined;
+    const entries = new Collection(this, this.overlays.of(tag.v), this.fields.copies);
+    this.opened.set(entries, name);
+    return tag.$ === 'MapRows' ? new MapView(entries, this.#host.lookup) : new SetView(entries);
   }
 
   mustBeOpen(): void {
@@ -105,9 +106,10 @@ export class Session implements Owner {
   /** Throws WrongReturn if a query has changed a value in place. */
   mustBeUnchanged(): void {
     for (const collection of [this.fields, this.shared, ...this.opened.keys()]) {
-      for (const { row, value, copies, from } of collection.held) {
-        if (copies?.isUnchanged(value, row.value, from) === false)
-          throw changedByQuery(this.placeOf(collection, row.name));
+      const { marks, rows } = collection;
+      for (let at = 0; at < rows.length; at++) {
+        if (marks[at] !== SET && !collection.isUnchanged(at))
+          throw changedByQuery(this.placeOf(collection, (rows[at] as Row).name));
       }
     }
   }
@@ -166,7 +168,7 @@ export class Session implements Owner {
   }
 
   keyOf(name: string): unknown {
-    return this.#copies.copy(storedKeyOf(name));
+    return this.fields.copies.copy(storedKeyOf(name));
   }
 
   /** Gives an object a row of its own, unless it has one, and returns its name. */
