@@ -13,6 +13,7 @@ import type {
 } from '../../state/app-machines.js';
 import type { FeatureContext } from '../../state/built-in-machine.js';
 import { jsonCopyOf } from '../../state/copies.js';
+import { TOO_MUCH_DATA } from '../../state/execution.js';
 import type { Command } from '../../state/format/command.js';
 import type { RefusalCode } from '../../state/outcome.js';
 import {
@@ -106,6 +107,8 @@ export class DefinedMachine implements AppMachine {
 
   undone(command: Command, code: RefusalCode, context: AppContext): void {
     const timer = this.timers.rowOf(command);
+    if (timer !== undefined && code === 'too-much-work')
+      this.host.hooks.timerFailed?.(this.name, timer.name, new WrongReturn(TOO_MUCH_DATA));
     if (code !== 'store-unavailable') this.timers.failed(command, context);
     else if (timer !== undefined) this.#timersWithoutSpace.add(timer);
     else {
