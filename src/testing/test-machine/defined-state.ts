@@ -7,7 +7,7 @@ import { machinesOf } from '../../node/machines.js';
 import { allMachines } from '../../state/all-machines.js';
 import { APP_MACHINES, type AppMachine, type AppMachines, type Rewrite } from '../../state/app-machines.js';
 import { packBatch } from '../../state/format/batch.js';
-import type { Command } from '../../state/format/command.js';
+import { type Command, INTERNAL } from '../../state/format/command.js';
 import { PROTOCOLS } from '../../state/format/protocol.js';
 import type { CommandOutcome } from '../../state/outcome.js';
 import { ReplicatedState } from '../../state/replicated-state.js';
@@ -92,7 +92,8 @@ export class DefinedState {
     this.#advance(STEP_MS);
     this.#error = undefined;
     const instance = this.#log.length;
-    const command = { ...given, id: { origin: 'test', sequence: instance }, key: null, ifMaster: null };
+    const origin = given.isUnchecked ? 'test' : `test${INTERNAL}`;
+    const command = { ...given, id: { origin, sequence: instance }, key: null, ifMaster: null };
     const { timeMs, wallMs } = this.#now;
     const [changesMax, protocol] = [commandBytesMaxFor(VALUE_BYTES_DEFAULT), PROTOCOLS.newest];
     const execution = this.#replicated.execute({ instance, timeMs, wallMs, changesMax, protocol });
