@@ -15,8 +15,9 @@ test('a snapshot has each row once, although a proposer changes rows and undoes 
     const tables = new Tables();
     const format = new RowFormat<Row>({ list: null });
     const table = new Table(tables, { kind: 'row', format, blank: { list: [] } });
-    // A row with a list fills a line of the snapshot, so the reader pauses after each one.
-    for (let index = 0; index < size; index++) table.replace(`row ${index}`, { list: [index] });
+    // A row with this list fills a line of the snapshot, so the reader pauses after each one.
+    const list = Array.from({ length: 1024 }, () => 1000);
+    for (let index = 0; index < size; index++) table.replace(`row ${index}`, { list });
     const expected = Array.from(tables.capture().rows, ([, name]) => name as string);
 
     const random = new Random(size);
