@@ -292,10 +292,26 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: p, group: main, machine: seats }
             exp_annotations:
-              summary: Machine seats in group main threw an error 2m 0s ago. Its command or timer might have been applied halfway.
-              action: Search the logs for machine-failed, which names the command and the error. Deploy a new version of the machine that handles it.
+              summary: Machine seats in group main threw an error 2m 0s ago.
+              action: Search the logs for machine-failed, which names the command and the error. Deploy a fix. Only a low-level machine might have applied the command halfway.
       - eval_time: 181m
         alertname: PaxmeshMachineFailed
+        exp_alerts: []
+
+  - name: a migration that has failed raises an alert until it succeeds
+    interval: 1m
+    input_series:
+      - { series: 'paxmesh_machine_migration_failed{job="p", instance="a", group="main", machine="seats"}', values: 1x10 0x10 }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: PaxmeshMigrationFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, job: p, group: main, machine: seats }
+            exp_annotations:
+              summary: Machine seats in group main could not be migrated, and keeps running as it is.
+              action: Run paxmesh status --group main for the reason, and deploy a fix.
+      - eval_time: 12m
+        alertname: PaxmeshMigrationFailed
         exp_alerts: []
 
   - name: overdue timers raise an alert, unless only a node that is behind has them
@@ -313,7 +329,7 @@ tests:
           - exp_labels: { severity: warning, job: p, group: main, machine: seats }
             exp_annotations:
               summary: Machine seats in group main has 7 overdue timers.
-              action: Run paxmesh status --group main. Timers wait without a quorum, on a full store, and if their function is too slow for their number.
+              action: Run paxmesh status --group main. Timers wait without a quorum, on a full store, if no voter has their code, and if their function is too slow for their number.
 
   - name: a certificate that expires within two weeks raises an alert
     interval: 15s

@@ -125,8 +125,15 @@ groups:
         expr: time() - max by (job, group, machine) (paxmesh_machine_last_failure_timestamp_seconds) < 3600
         labels: { severity: warning }
         annotations:
-          summary: '{{ with $labels.machine }}Machine {{ . }}{{ else }}A machine{{ end }} in group {{ $labels.group }} threw an error {{ $value | humanizeDuration }} ago. Its command or timer might have been applied halfway.'
-          action: Search the logs for machine-failed, which names the command and the error. Deploy a new version of the machine that handles it.
+          summary: '{{ with $labels.machine }}Machine {{ . }}{{ else }}A machine{{ end }} in group {{ $labels.group }} threw an error {{ $value | humanizeDuration }} ago.'
+          action: Search the logs for machine-failed, which names the command and the error. Deploy a fix. Only a low-level machine might have applied the command halfway.
+      - alert: PaxmeshMigrationFailed
+        expr: max by (job, group, machine) (paxmesh_machine_migration_failed) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ with $labels.machine }}Machine {{ . }}{{ else }}A machine{{ end }} in group {{ $labels.group }} could not be migrated, and keeps running as it is.'
+          action: Run paxmesh status --group {{ $labels.group }} for the reason, and deploy a fix.
       - alert: PaxmeshTimersOverdue
         # A node that is catching up still has timers that have fired, so the smallest number counts.
         expr: min by (job, group, machine) (paxmesh_machine_overdue_timers) > 0
@@ -134,7 +141,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ with $labels.machine }}Machine {{ . }}{{ else }}A machine{{ end }} in group {{ $labels.group }} has {{ $value }} overdue timers.'
-          action: Run paxmesh status --group {{ $labels.group }}. Timers wait without a quorum, on a full store, and if their function is too slow for their number.
+          action: Run paxmesh status --group {{ $labels.group }}. Timers wait without a quorum, on a full store, if no voter has their code, and if their function is too slow for their number.
       - alert: PaxmeshTokensRefused
         # A few requests with a mistyped token must not wake anybody.
         expr: >-
