@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { testMachine } from 'paxmesh/test';
 import { Cluster } from '../cluster/cluster.js';
-import { cleanEnvironment, eventually, type NodeProcess } from '../cluster/node-process.js';
+import { cleanEnvironment, type NodeProcess } from '../cluster/node-process.js';
 import { examplesOf, outputPattern, Shell } from './shell-examples.js';
 
 const pageOf = (name: string) => readFileSync(new URL(`docs/${name}.md`, import.meta.resolve('#package.json')), 'utf8');
@@ -64,6 +64,11 @@ test('a machine is changed, rolled back and changed permanently, as the page sho
   assert.deepEqual(await (await fetch(`${c.url}/v1/groups/main/machines/seats`)).json(), { row1: 'ada', row2: 'ada' });
   await deploy(changed, [c]);
   await run("When it's too late");
-  await restart(old, [c]);
-  await eventually('c says what to deploy', () => (c.log + c.stderr).includes(blockOf(page, 'text')));
+  await deploy(old, [c]);
+  const { detail } = (await (await fetch(`${c.url}/v1/groups/main/machines/seats`)).json()) as { detail: string };
+  assert.equal(detail, blockOf(page, 'text'));
+  const body = JSON.stringify({ seat: 'row4', guest: 'eve' });
+  const headers = { 'paxmesh-machine': 'seats' };
+  const booked = await fetch(`${c.url}/v1/groups/main/proposals`, { method: 'POST', headers, body });
+  assert.ok(booked.ok, await booked.text());
 });

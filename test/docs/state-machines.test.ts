@@ -28,10 +28,19 @@ test('the typed machines of docs/state-machines.md compile and run', async (cont
   await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
   await promisify(execFile)(join(ROOT, 'node_modules/.bin/tsc'), ['-p', project]);
   const load = (index: number) => import(pathToFileURL(join(project, `${index}.js`)).href);
-  const [{ seats, book }, { ledger, deposit }, withEvents, { holds }] = await Promise.all([0, 1, 2, 3].map(load));
-  await using node = await createTestNode({ machines: [seats, ledger, holds] });
+  const [{ seats, book }, { ledger, deposit }, { auction }, withEvents, { holds }] = await Promise.all(
+    [0, 1, 2, 3, 4].map(load),
+  );
+  await using node = await createTestNode({ machines: [seats, ledger, auction, holds] });
   assert.deepEqual(await book(node), { result: 1, guest: 'ada' });
   assert.deepEqual(await deposit(node), { result: 50, accounts: ['ada'] });
+  for (const amount of [20, 40, 10, 30]) await node.machine('auction').propose({ item: 'vase', amount });
+  await node.machine('auction').propose({ item: 'lamp', amount: 50 });
+  const best = await node.machine('auction').read<[number, unknown][]>('vase');
+  assert.deepEqual(
+    best.map(([key]) => key),
+    [1, 3, 0],
+  );
   await node.machine('holds').propose({ type: 'hold', seat: 'A1', guest: 'ada' });
   await node.advance(600_000);
   await node.machine('holds').propose({ type: 'hold', seat: 'A1', guest: 'bob' });
