@@ -6,11 +6,11 @@
 // - It counts elapsed time, so it also hits a quick function in a paused or starved process.
 // - Each use starts a thread, which costs as much as dozens of small commands, so those share one limit.
 //
-// A function therefore gets several attempts. The first is short, because it's nearly always enough, and because it shows how fast
-// the function allocates. The next is as long as the heap allows at that rate, up to LIMIT_MS. Only an attempt of that length which
+// A function therefore gets several attempts. The first is short, because that's nearly always enough. Each further one is as
+// long as the heap allows at the rate at which the function allocates, up to LIMIT_MS. Only an attempt of that length which
 // really got the CPU proves that the function is too slow.
 import { url as debuggerUrl } from 'node:inspector';
-import { getHeapStatistics, promiseHooks } from 'node:v8';
+import { GCProfiler, getHeapStatistics, promiseHooks } from 'node:v8';
 import { createContext, Script } from 'node:vm';
 import type { Millis } from '../../core/ids.js';
 import { WrongReturn } from '../../state/state-machine.js';
@@ -21,10 +21,12 @@ const FIRST_MS_MAX: Millis = 100;
 const FIRST_MS_MIN: Millis = 10;
 /** About as fast as JavaScript can allocate. */
 const BYTES_PER_MS_MAX = 4_000_000;
-/** An attempt is at most this many times longer than the one that its rate was measured in. */
-const GROWTH_MAX = 8;
+/** A measured rate can be too low, so it only justifies this much longer an attempt, which may fill this share of the heap. */
+const GROWTH_MAX = 3;
+const HEAP_SHARE = 1 / 3;
 /** A function that waits for a lock or a child process uses no CPU time, so even starved attempts count in the end. */
 const STARVED_ATTEMPTS_MAX = 3;
+const LOWEST_MS: Millis = 10_000;
 
 /** Returns false if `run` was interrupted after `ms`. Simulations replace it, because it uses the real clock. */
 export type Interrupter = (run: () => void, ms: Millis) => boolean;
@@ -55,9 +57,10 @@ export const interrupter: Interrupter = (run, ms) => {
 export interface Interruption {
   readonly ms: Millis;
   readonly cpuMs: Millis;
-  readonly usedBefore: number;
-  readonly usedAfter: number;
-  readonly available: number;
+  /** How much the function has added to the heap. Null for a first attempt, which doesn't measure that. */
+  readonly grownBytes: number | null;
+  /** How much of the heap was free or garbage before. */
+  readonly freeBytes: number;
 }
 
 /** The history of one command or query. */
@@ -67,22 +70,38 @@ export class Attempts {
   /** The limit for the next attempt, or undefined for the first. */
   nextMs: Millis | undefined;
   #starved = 0;
-  /** The best figures so far, because each attempt begins with the garbage of the one before. */
-  #usedBefore = Number.POSITIVE_INFINITY;
-  #available = 0;
 
-  interrupted({ ms, cpuMs, usedBefore, usedAfter, available }: Interruption): void {
-    if (ms >= LIMIT_MS) {
-      if (2 * cpuMs >= ms || ++this.#starved === STARVED_ATTEMPTS_MAX) this.excess = 'takes more than a second';
-      return;
-    }
-    this.#usedBefore = Math.min(this.#usedBefore, usedBefore);
-    this.#available = Math.max(this.#available, available);
-    const untilHalfFullMs = (ms * this.#available) / 2 / Math.max(1, usedAfter - this.#usedBefore);
-    const safeMs = Math.max(this.#available / BYTES_PER_MS_MAX, Math.min(GROWTH_MAX * ms, untilHalfFullMs));
-    this.nextMs = Math.min(LIMIT_MS, safeMs);
-    if (safeMs < Math.min(LIMIT_MS, 1.5 * ms)) this.excess = 'needs more memory than the process has';
+  interrupted({ ms, cpuMs, grownBytes, freeBytes }: Interruption): void {
+    const certainMs = freeBytes / BYTES_PER_MS_MAX;
+    // The next attempt might get the whole CPU, so the rate is by CPU time.
+    const likelyMs = grownBytes === null ? 0 : (Math.max(1, cpuMs) * freeBytes * HEAP_SHARE) / Math.max(1, grownBytes);
+    this.nextMs = Math.max(ms, Math.min(LIMIT_MS, Math.max(certainMs, Math.min(GROWTH_MAX * ms, likelyMs))));
+    if (grownBytes === null || (ms < LIMIT_MS && this.nextMs >= Math.min(LIMIT_MS, 1.5 * ms))) return;
+    if (2 * cpuMs < ms && ++this.#starved < STARVED_ATTEMPTS_MAX) return;
+    this.excess = ms < LIMIT_MS ? 'needs more memory than the process has' : 'takes more than a second';
   }
+}
+
+/**
+ * The lowest use of the heap before a call, in this period and the one before. It stands for the live objects. The use right before
+ * an attempt can be mostly garbage, which the function can have, too.
+ */
+const lowest = { now: Number.POSITIVE_INFINITY, before: Number.POSITIVE_INFINITY, until: 0 };
+
+function liveBytes(used: number): number {
+  if (performance.now() > lowest.until)
+    Object.assign(lowest, { now: used, before: lowest.now, until: performance.now() + LOWEST_MS });
+  lowest.now = Math.min(lowest.now, used);
+  return Math.min(lowest.now, lowest.before);
+}
+
+/** Returns what full collections have freed. That's mostly the garbage of earlier attempts, which would hide this one's growth. */
+function freedInFull(profiler: GCProfiler): number {
+  const full = profiler.stop().statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact');
+  return full.reduce(
+    (sum, { beforeGC, afterGC }) => sum + beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize,
+    0,
+  );
 }
 
 /** The promises that the running function has created. Null while none runs. */
@@ -94,17 +113,22 @@ export function isAppRunning(): boolean {
 
 /** Runs the app's code for at most `ms`, or else for the length of a first attempt. Returns null if it has ended in time. */
 export function runLimited(interrupt: Interrupter, run: () => void, givenMs?: Millis): Interruption | null {
-  const { used_heap_size: usedBefore, total_available_size: available } = getHeapStatistics();
+  const { used_heap_size: used, total_available_size: available } = getHeapStatistics();
+  const live = liveBytes(used);
   const ms = givenMs ?? Math.min(FIRST_MS_MAX, Math.max(FIRST_MS_MIN, available / BYTES_PER_MS_MAX));
+  const profiler = givenMs === undefined ? null : new GCProfiler();
+  profiler?.start();
   const startedMs = threadMs();
   const created: Promise<unknown>[] = [];
   promises = created;
   const stopHook = promiseHooks.onInit((promise) => created.push(promise));
   try {
     if (interrupt(run, ms)) return null;
-    return { ms, cpuMs: threadMs() - startedMs, usedBefore, usedAfter: getHeapStatistics().used_heap_size, available };
+    const grownBytes = profiler && getHeapStatistics().used_heap_size - used + freedInFull(profiler);
+    return { ms, cpuMs: threadMs() - startedMs, grownBytes, freeBytes: available + used - live };
   } finally {
     stopHook();
+    profiler?.stop();
     promises = null;
     // `mustLeaveNoPromise` has failed their function. An unhandled rejection would end the process as well.
     for (const promise of created) promise.catch(() => undefined);

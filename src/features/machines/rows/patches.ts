@@ -23,13 +23,14 @@ const COMPARISONS_PER_ITEM = 4;
 /** Returns what the log needs to turn `former` into `next`: a patch, or else `next` itself. */
 export function patchOf(former: Stored, next: Stored): Stored {
   if (former === null || next === null || typeof former !== typeof next) return next;
-  if (Array.isArray(former) !== Array.isArray(next) || lengthOfStored(next) < PATCHED_LENGTH_MIN) return next;
+  const length = lengthOfStored(next);
+  if (Array.isArray(former) !== Array.isArray(next) || length < PATCHED_LENGTH_MIN) return next;
   const steps =
     typeof next === 'string'
       ? textSteps(former as string, next)
       : itemSteps(itemsOf(former as StoredObject), itemsOf(next as StoredObject));
   const patch: Patch = { $: 'patch', v: steps };
-  return lengthOfStored(patch) < lengthOfStored(next) ? patch : next;
+  return lengthOfStored(patch) < length ? patch : next;
 }
 
 /** `written` is what `patchOf` has returned for the same `former`. */
@@ -48,7 +49,9 @@ export function patched(former: Stored, written: Stored): Stored {
     }
   }
   if (isText) return parts.join('');
-  const items = (parts as (readonly Stored[])[]).flat();
+  // `flat` takes many times as long.
+  const items: Stored[] = [];
+  for (const part of parts) for (const item of part) items.push(item);
   return Array.isArray(former) ? items : Object.fromEntries(entriesIn(items));
 }
 
@@ -83,7 +86,10 @@ function itemSteps(former: readonly Stored[], next: readonly Stored[]): readonly
   let [from, to] = [0, 0];
   while (from < former.length && to < next.length) {
     const start = from;
-    while (to < next.length && isSameStored(former[from], next[to])) [from, to] = [from + 1, to + 1];
+    while (to < next.length && isSameStored(former[from], next[to])) {
+      from += 1;
+      to += 1;
+    }
     if (from > start) {
       steps.push(from - start);
       continue;

@@ -42,8 +42,16 @@ export function isSameStored(one: Stored | undefined, other: Stored | undefined)
   if (one === other) return true;
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false;
   if (Array.isArray(one) !== Array.isArray(other)) return false;
-  const [items, others] = [itemsOf(one), itemsOf(other)];
-  return items.length === others.length && items.every((item, at) => isSameStored(item, others[at]));
+  if (Array.isArray(one)) {
+    const others = other as readonly Stored[];
+    return one.length === others.length && one.every((item, at) => isSameStored(item, others[at]));
+  }
+  const names = Object.keys(other);
+  let count = 0;
+  for (const name in one)
+    if (name !== names[count++] || !isSameStored((one as StoredObject)[name], (other as StoredObject)[name]))
+      return false;
+  return count === names.length;
 }
 
 /** Returns an array as it is, and the names and values of an object in turn. */
