@@ -85,7 +85,12 @@ function program(state: Any, seed: number): unknown {
       () => set().delete(key()),
       () => [...set().entries()],
     ],
-    ...[() => item().count++, () => item().list.push(pick(KEYS)), () => item().list.shift(), () => item() === item()],
+    ...[
+      () => item().count++,
+      () => item().list.push(pick(KEYS)),
+      () => item().list.shift(),
+      () => Object.is(item(), item()),
+    ],
     ...[() => Object.assign(item(), { list: item().list }), () => Object.assign(item(), { text: `${item().text}!` })],
     ...[() => byCount.range(map(), pick([{}, { prefix: [0] }, { from: [1], limit: 2 }])), () => inspect(set().size)],
     () => [...map().values()].find((each) => each instanceof Date)?.setTime(pick([6, 7])),

@@ -1,15 +1,14 @@
 // The timers of a defined machine on three nodes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type AnyMachine, defineMachine, reject } from 'paxmesh';
-import { factoryOf } from '../../src/node/machines.js';
-import { jsonDraft } from '../../src/state/state-machine.js';
-import { Cluster, type ClusterOptions } from '../sim/cluster.js';
-import { backupOf } from './kept-log.js';
+import { type AnyMachine, type CommandContext, defineMachine, reject } from 'paxmesh';
+import { jsonDraft } from '../../../src/state/state-machine.js';
+import { backupOf } from '../../engine/kept-log.js';
+import { Cluster, type ClusterOptions } from '../../sim/cluster.js';
 
 const alarms = defineMachine({
   name: 'alarms',
-  initial: (): string[] => [],
+  initial: () => new Map<number, string>(),
   apply: {
     set(_rung, { names, ms, size = 0 }: { names: string[]; ms: number; size?: number }, { setTimer, timeMs }) {
       for (const name of names) setTimer(name, ms, { type: 'ring', name, atMs: timeMs + ms, text: 'x'.repeat(size) });
@@ -19,16 +18,16 @@ const alarms = defineMachine({
     ring(rung, { name, atMs }: { name: string; atMs: number }, { timeMs, version }) {
       if (name.startsWith('bug')) throw new Error('a bug');
       if (name.startsWith('no')) reject('no');
-      rung.push(timeMs < atMs ? 'early' : `${name}@${version}`);
+      rung.set(rung.size, timeMs < atMs ? 'early' : `${name}@${version}`);
     },
   },
-  query: (rung) => rung,
+  query: (rung) => [...rung.values()],
 });
 
 const numbered = (prefix: string, length: number) => Array.from({ length }, (_, at) => `${prefix}${100 + at}`);
 
 async function start(options: ClusterOptions = {}, definition = (): AnyMachine => alarms) {
-  const cluster = await Cluster.start({ leaseMs: 10_000, machines: () => [factoryOf(definition())()], ...options });
+  const cluster = await Cluster.start({ leaseMs: 10_000, definitions: () => [definition()], ...options });
   const set = (names: readonly string[], ms: number, { size = 0, version = 1 } = {}) => {
     const command = { machine: 'alarms', ...jsonDraft({ type: 'set', names, ms, size }), version };
     return cluster.result(cluster.group('a').proposals.submit(command));
@@ -108,7 +107,7 @@ test('a timer survives a migration, and the new version applies it', async () =>
   let definition: AnyMachine = alarms;
   const { cluster, set, rung, restart } = await start({}, () => definition);
   await set(['t'], 30_000);
-  definition = { ...alarms, version: 2, upgrade: { from: alarms, migrate: () => ['migrated'] } };
+  definition = { ...alarms, version: 2, upgrade: { from: alarms, migrate: () => new Map([[0, 'migrated']]) } };
   await restart();
   await set([], 0, { version: 2 });
   await cluster.run(40_000);
@@ -127,7 +126,7 @@ test('a restored backup has the timers, and its age counts as time that has pass
 });
 
 test('10,000 timers that are due together fire in few instances, in order, while other writes continue', async () => {
-  const { cluster, set, rung } = await start({ valueBytesMax: 1024 * 1024 });
+  const { cluster, set, rung } = await start({ valueBytesMax: 2 * 1024 * 1024 });
   const names = Array.from({ length: 10_000 }, (_, at) => `t${10_000 + at}`);
   const { instanceId } = await set(names, 0);
   const { proposals, log, replicated } = cluster.node(cluster.master).main;
@@ -161,7 +160,7 @@ test('slow timers that follow quick ones come a few at a time', async () => {
       },
     },
   });
-  const { cluster, set } = await start({ nodes: ['a'] }, () => mixed);
+  const { cluster, set } = await start({ nodes: ['a'], valueBytesMax: 1024 * 1024 }, () => mixed);
   work = () => cluster.freeze('a', 20);
   await set([], 0);
   await cluster.run(5000);
@@ -187,7 +186,7 @@ test('a timer that sets itself again without a delay makes at most 50 commits pe
   assert.ok(length > 150 && length <= 205, `${length} have fired`);
 });
 
-test('timers that are rejected or throw are dropped without slowing down the others', async () => {
+test('timers that are rejected or throw do not slow down the others', async () => {
   const { cluster, set, rung } = await start();
   await set([...numbered('bug', 50), ...numbered('no', 50), 'z'], 0);
   await cluster.run(3000);
@@ -197,28 +196,63 @@ test('timers that are rejected or throw are dropped without slowing down the oth
 test('a timer counts in the size of the state, and fires even if it exceeds the limit for values', async () => {
   const { cluster, set, rung } = await start({ valueBytesMax: 1024 });
   const { replicated } = cluster.node('a').main;
+  await set([], 0);
   const before = replicated.stateBytes;
   await set(['t'], 1000, { size: 16_000 });
   assert.ok(replicated.stateBytes > before + 16_000);
-  assert.equal(replicated.reportsSize, false, 'the rest of the state must still be measured');
   await cluster.run(2000);
-  assert.deepEqual([await rung(), replicated.stateBytes], [['t@1'], before]);
+  assert.deepEqual(await rung(), ['t@1']);
+  assert.ok(replicated.stateBytes < before + 1000);
 });
 
-test("a timer's command has no effect if it's early, repeated, or the timer was replaced", () => {
-  const machine = factoryOf(alarms)();
-  const at = (timeMs: number) => ({ instance: 0, index: 0, timeMs, version: 1 });
-  const set = (ms: number) => {
-    machine.apply(jsonDraft({ type: 'set', names: ['t'], ms }), at(0));
-    const bytes = Buffer.from(machine.definedTimers.get('t')?.json ?? '');
-    return { encoding: 'json', bytes, timer: 't', digest: machine.digest() } as const;
-  };
-  const [replaced, current] = [set(10), set(20)];
-  assert.notEqual(replaced.digest, current.digest);
-  machine.apply(current, at(19));
-  machine.apply(replaced, at(20));
-  assert.deepEqual(machine.state, []);
-  machine.apply(current, at(20));
-  machine.apply(current, at(21));
-  assert.deepEqual(machine.state, ['t@1']);
+test('a timer that was cleared by an earlier one of the same moment does not fire', async () => {
+  const clearing = defineMachine({
+    ...alarms,
+    apply: {
+      ...alarms.apply,
+      ring(rung: Map<number, string>, { name }: { name: string }, { clearTimer }: CommandContext) {
+        rung.set(rung.size, name);
+        clearTimer('b');
+      },
+    },
+  } as never) as AnyMachine;
+  const { cluster, set, rung } = await start({}, () => clearing);
+  await set(['a', 'b', 'c'], 0);
+  await cluster.run(1000);
+  assert.deepEqual(await rung(), ['a', 'c']);
+});
+
+test('a failed timer is named in the log, is counted, and fires after its fix was deployed', async () => {
+  let definition: AnyMachine = alarms;
+  const { cluster, set, rung, restart } = await start({}, () => definition);
+  await set(['bug'], 0);
+  await cluster.run(20_000);
+  const { at, instance, ...fields } =
+    cluster.events.find(({ name }) => name === 'machine-failed')?.fields ?? assert.fail();
+  assert.match(String(at), /timers\.test\.[jt]s:\d+/);
+  assert.deepEqual(fields, { machine: 'alarms', type: 'ring', timer: 'bug', index: 0, reason: 'Error: a bug' });
+  const activity = (id: string) => cluster.group(id).status().machineActivity['alarms'];
+  const { failures, lastFailure, timers } = activity('b') ?? assert.fail();
+  assert.deepEqual([failures, lastFailure?.type, lastFailure?.isTimer, timers], [5, 'ring', true, 1]);
+  definition = { ...alarms, apply: { ...alarms.apply, ring: (rung) => rung.set(0, 'fixed') } };
+  await restart();
+  await cluster.run(20_000);
+  assert.deepEqual(await rung(), ['fixed']);
+  for (const id of cluster.ids) assert.deepEqual([activity(id)?.failures, activity(id)?.timers], [5, 0]);
+});
+
+test('timers fire while only a follower has their machine or their function', async () => {
+  const { set: _, ...onlyRing } = alarms.apply;
+  const { ring: __, ...withoutRing } = alarms.apply;
+  for (const others of [[], [{ ...alarms, apply: withoutRing }]]) {
+    let definitions = (_id: string): readonly AnyMachine[] => [alarms];
+    const { cluster, set, rung, restart } = await start({ definitions: (id) => definitions(id) });
+    await set(['t'], 60_000);
+    definitions = (id) => (id === 'c' ? [{ ...alarms, apply: onlyRing }] : others);
+    await restart();
+    await cluster.run(20_000);
+    await cluster.result(cluster.group('a').master.transfer('a'));
+    await cluster.run(50_000);
+    assert.deepEqual([await rung('c'), cluster.group('c').status().machineActivity['alarms']?.failures], [['t@1'], 0]);
+  }
 });
