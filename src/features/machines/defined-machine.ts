@@ -174,7 +174,12 @@ export class DefinedMachine implements AppMachine {
     const session = new Session(overlays, host);
     const { fields: declared } = this.#rules(rewrite.version);
     const next = former === undefined ? { state: this.#migrated(session, rewrite.version) } : former;
-    yield* rewriteSteps(session, { ...next, declared }, rewrite, limits);
+    yield* rewriteSteps(
+      session,
+      { ...next, declared, check: (table, row) => host.checkSize(session, table, row) },
+      rewrite,
+      limits,
+    );
   }
 
   /** Throws what `migrate` throws, and WrongReturn. */

@@ -10,7 +10,7 @@ import { Overlays } from './objects/overlay.js';
 import { finish, type SavedTables, save } from './objects/save.js';
 import { type Host, Session, storedKeyOf } from './objects/session.js';
 import { type Catalog, type Head, rowsKind, timersKind } from './rows/catalog.js';
-import type { RowTable } from './rows/row-table.js';
+import type { Row, RowTable } from './rows/row-table.js';
 import { lengthOfStored, tableTagOf } from './rows/stored-value.js';
 import type { Rules } from './rules.js';
 import { type Interrupter, interrupter, isAppRunning, LIMIT_MS, runLimited } from './time-limit.js';
@@ -26,6 +26,8 @@ export interface MachineHooks {
   readonly interrupter?: Interrupter;
   /** A timer has no caller that would get its error. */
   readonly timerFailed?: (machine: string, timer: string, error: unknown) => void;
+  /** Gets each warning that the node logs. */
+  readonly warned?: (machine: string, detail: string) => void;
 }
 
 export const LARGE_ROW_LENGTH = 64 * 1024;
@@ -49,6 +51,8 @@ export class MachineHost implements Host {
   /** The indexes whose `keyOf` has failed in the background. Only lookups try those again, and get the error. */
   readonly #failedIndexes = new WeakSet<RowIndex>();
   #isIndexing = false;
+  /** The logger must not be interrupted, so a warning from under the time limit waits here. */
+  readonly #pendingWarnings: [name: string, detail: string][] = [];
 
   constructor(rules: ReadonlyMap<number, Rules>, catalog: Catalog, group: FeatureContext, hooks: MachineHooks) {
     this.rules = rules;
@@ -128,14 +132,16 @@ export class MachineHost implements Host {
     for (const [id, name, row] of session.writes) {
       if (isRemoved?.has(id)) continue;
       catalog.rows(machine, id).table.set(name, row);
-      if (row !== undefined && lengthOfStored(row.value) > LARGE_ROW_LENGTH) this.#warnOfLargeRow(session, id, name);
+      if (row !== undefined) this.checkSize(session, id, row);
     }
     for (const id of added) catalog.register(rowsKind(machine, id));
     for (const id of removed) catalog.drop(rowsKind(machine, id));
     if (layout !== catalog.heads.get(machine)) catalog.setHead(layout);
   }
 
-  #warnOfLargeRow(session: Session, table: number, name: string): void {
+  /** Called for each row that is written. */
+  checkSize(session: Session, table: number, { name, value }: Row): void {
+    if (lengthOfStored(value) <= LARGE_ROW_LENGTH) return;
     if (this.#warned.has(`row ${table} ${name}`) || this.#warned.has(`table ${table}`)) return;
     const { fields, shared } = session;
     const field =
@@ -161,12 +167,11 @@ export class MachineHost implements Host {
     if (!isAppRunning()) this.flushWarnings();
   }
 
-  /** The logger must not be interrupted, so a warning from under the time limit waits here. */
-  readonly #pendingWarnings: [name: string, detail: string][] = [];
-
   flushWarnings(): void {
-    for (const [name, detail] of this.#pendingWarnings.splice(0))
+    for (const [name, detail] of this.#pendingWarnings.splice(0)) {
       this.#group.warn(name, { machine: this.name, detail });
+      this.hooks.warned?.(this.name, detail);
+    }
   }
 
   readonly lookup = (collection: Collection, keyOf: unknown, start: IndexKey): Sorted | undefined => {

@@ -22,6 +22,8 @@ const MEGABYTE = 1024 * 1024;
 export interface NextState {
   readonly state: object;
   readonly declared: readonly string[];
+  /** Called for each row that is written. */
+  readonly check: (table: number, row: Row) => void;
   /** Absent if the machine keeps its timers. */
   readonly timers?: readonly Timer[];
 }
@@ -46,7 +48,9 @@ export function* rewriteSteps(
   const slices = new Slices(overlays.machine, rewrite, Math.min(SLICE_BYTES, limits.commandBytes));
   for (const [overlay, id] of written) {
     slices.tables.push(id);
-    for (const { name, value, order, holders } of overlay) {
+    for (const row of overlay) {
+      const { name, value, order, holders } = row;
+      next.check(overlay.id, row);
       const tag = overlay === fields.overlay ? tableTagOf(value) : undefined;
       const stored = tag === undefined ? value : { ...tag, v: written.get(overlays.of(tag.v)) ?? tag.v };
       slices.rows.push([id, name, stored, order, holders]);
