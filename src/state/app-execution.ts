@@ -42,6 +42,8 @@ const MEMORY_FULL = refused(
 );
 
 export class AppExecution {
+  /** Whether a command has been interrupted, so that its next attempt can take long. */
+  hasSlowCommand = false;
   readonly #apps: AppMachines;
   readonly #context: AppValueContext;
   readonly #machineOf: (name: string) => AppMachine | undefined;

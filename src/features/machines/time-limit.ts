@@ -26,6 +26,7 @@ const GROWTH_MAX = 3;
 const HEAP_SHARE = 1 / 3;
 /** A function that waits for a lock or a child process uses no CPU time, so even starved attempts count in the end. */
 const STARVED_ATTEMPTS_MAX = 3;
+const STARVED_SHARE = 1 / 4;
 const LOWEST_MS: Millis = 10_000;
 
 /** Returns false if `run` was interrupted after `ms`. Simulations replace it, because it uses the real clock. */
@@ -77,7 +78,7 @@ export class Attempts {
     const likelyMs = grownBytes === null ? 0 : (Math.max(1, cpuMs) * freeBytes * HEAP_SHARE) / Math.max(1, grownBytes);
     this.nextMs = Math.max(ms, Math.min(LIMIT_MS, Math.max(certainMs, Math.min(GROWTH_MAX * ms, likelyMs))));
     if (grownBytes === null || (ms < LIMIT_MS && this.nextMs >= Math.min(LIMIT_MS, 1.5 * ms))) return;
-    if (2 * cpuMs < ms && ++this.#starved < STARVED_ATTEMPTS_MAX) return;
+    if (cpuMs < STARVED_SHARE * ms && ++this.#starved < STARVED_ATTEMPTS_MAX) return;
     this.excess = ms < LIMIT_MS ? 'needs more memory than the process has' : 'takes more than a second';
   }
 }

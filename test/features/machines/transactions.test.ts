@@ -122,3 +122,24 @@ test('slow commands do not cost the master its lease', async () => {
   await cluster.result(submit(1));
   assert.deepEqual([cluster.master, changes()], [master, before]);
 });
+
+test('a slow command only blocks the master, although its forward is late', async () => {
+  let runs = 0;
+  const slow = defineMachine({
+    name: 'slow',
+    initial: () => ({}),
+    apply() {
+      if (++runs === 2) cluster.freeze(cluster.master, 900);
+      return runs;
+    },
+  });
+  // The first attempt never gets as far as the command.
+  const interrupter = (run: () => void): boolean => {
+    const isInterrupted = runs === 0;
+    if (isInterrupted) runs++;
+    else run();
+    return !isInterrupted;
+  };
+  const { cluster, propose } = await threeNodes(slow, { machineHooks: { interrupter } });
+  assert.deepEqual([await propose(null, { node: cluster.others[0] ?? '' }), runs], [2, 2]);
+});
