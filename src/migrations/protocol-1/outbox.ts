@@ -71,6 +71,8 @@ const LAST_APPEND = {
 
 export class Outbox implements TimedMachine {
   readonly dueGrows = true;
+  /** Consumers and moves skip an instance whose machines all begin with `$`, also on nodes of protocol 1. */
+  readonly dueMachine = STREAM;
   readonly #rows: Table<CommandEvents>;
   readonly #lastAppend: Table<{ readonly instance: InstanceId }>;
   readonly #machines: FeatureContext['machines'];
