@@ -13,7 +13,7 @@ export function simulatedMachines(
   return Object.assign((group: string) => lowLevel(group), { defined });
 }
 
-export function runToEnd(run: () => void): boolean {
+function runToEnd(run: () => void): boolean {
   run();
   return true;
 }

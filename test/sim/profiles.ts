@@ -527,12 +527,34 @@ function withEvents(profiles: readonly Draw[]): Draw {
   };
 }
 
+/** Replaces the code of the nodes during a run with events. It's long, because the cluster waits for seconds for a silent runner. */
+function withDeploys(deploys: Plan['deploys']): Draw {
+  const { swarm: any, 'short-log': trimmed, 'full-disk': full, 'power-cut': cut } = WITHOUT_EVENTS;
+  const draw = withEvents([any, quiet, trimmed, full, cut]);
+  return (swarm, random) => {
+    const base = draw(swarm, random);
+    const stretch = random.between(1, 4);
+    const slowed = Object.entries(base).flatMap(([name, ms]) =>
+      /(Every|[tT]hink|duration)Ms$/.test(name) ? [[name, stretch * Number(ms)]] : [],
+    );
+    return {
+      ...base,
+      ...Object.fromEntries(slowed),
+      deploys,
+      ballast: 0,
+      eventThinkMs: (stretch * base.durationMs) / 60,
+    };
+  };
+}
+
 const DRAWS = {
   ...WITHOUT_EVENTS,
   events: withEvents(Object.values(WITHOUT_EVENTS)),
-  // Events wait in the state while timers continue, so checkpoints have them.
+  deploys: withDeploys('apps'),
+  upgrade: withDeploys('upgrade'),
+  // Commands are refused after they have run, and timers wait for space.
   'events-on-full-disks': withEvents([WITHOUT_EVENTS['full-disk'], WITHOUT_EVENTS['streams-on-full-disks']]),
-  // Nodes restore their timers and waiting events from checkpoints, and repeat commands that have halted them.
+  // Nodes restore their rows and timers from checkpoints, and resume instances that have halted them.
   'events-in-checkpoints': withEvents([
     WITHOUT_EVENTS['short-log'],
     WITHOUT_EVENTS['state-ahead-of-store'],

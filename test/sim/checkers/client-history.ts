@@ -4,10 +4,9 @@ import type { GroupId, InstanceId } from '../../../src/core/ids.js';
 import type { ProposalState } from '../../../src/engine/views.js';
 import type { Command } from '../../../src/state/format/command.js';
 import { demand } from '../violation.js';
-import type { ModelEvents } from './events-model.js';
 import type { KeyOrder } from './kv-model.js';
 
-/** What became of a command in the log. Only `executed` changes state, and `failed`, which has thrown halfway. */
+/** What became of a command in the log. Only `executed` changes state, and `failed`, which has thrown halfway in protocol 1. */
 export type Verdict =
   | 'executed'
   | 'failed'
@@ -24,6 +23,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'precondition-failed',
   'key-not-found',
   'machine-failed',
+  'too-much-work',
   'cancelled',
 ]);
 
@@ -35,7 +35,6 @@ export interface Execution {
   readonly code: string | null;
   /** The result, as far as it can be predicted. */
   readonly result: unknown;
-  readonly events?: ModelEvents | undefined;
 }
 
 export interface CommandRecord {
@@ -140,7 +139,6 @@ export class ClientHistory {
         return `${entry.group}: command ${entry.number} was acknowledged at ${instance}.${index}, and is ${execution.verdict} at ${at(execution)}`;
       },
     );
-    mustHaveEvents(entry);
     const { floor } = entry;
     demand(floor === null || instance > floor, 'linearizable', () => {
       return `${entry.group}: command ${entry.number} is at ${instance}, and ${floor} was acknowledged before it was proposed`;
@@ -172,12 +170,7 @@ export class ClientHistory {
     }
     // A user's machine may refuse a command before it is proposed.
     const isEarly = code === 'command-rejected' && instance === undefined;
-    if (code === 'events-pending') {
-      demand(outcome === 'committed' && execution?.events !== undefined, 'honest-outcome', () => {
-        return `command ${entry.number} was answered with ${code} and outcome ${outcome}; the log says ${JSON.stringify(execution)}`;
-      });
-    }
-    if ((code === 'result-not-kept' || code === 'events-pending') && outcome === 'committed') {
+    if (code === 'result-not-kept' && outcome === 'committed') {
       demand(execution?.verdict === 'executed' && execution.instance === instance, 'acknowledged-is-kept', () => {
         return `command ${entry.number} is reported as applied in ${instance}; the log says ${execution === null ? 'nothing' : at(execution)}`;
       });
@@ -198,7 +191,7 @@ export class ClientHistory {
   }
 
   /** The client has asked what became of the command, or has cancelled it, while it had no attempt in flight. */
-  onOutcome(entry: CommandRecord, { state, instanceId, index, code }: ProposalState): void {
+  onOutcome(entry: CommandRecord, { state, instanceId, index }: ProposalState): void {
     const { execution } = entry;
     if (state === 'cancelled') {
       demand(
@@ -211,7 +204,6 @@ export class ClientHistory {
       demand(execution?.instance === instanceId && execution.index === index, 'honest-outcome', () => {
         return `command ${entry.number} is reported at ${instanceId}.${index}; the log says ${execution === null ? 'nothing' : at(execution)}`;
       });
-      if (code === undefined) mustHaveEvents(entry);
     }
   }
 
@@ -224,12 +216,6 @@ export class ClientHistory {
 
 function hasEffect(execution: Execution | null): boolean {
   return execution?.verdict === 'executed' || execution?.verdict === 'failed';
-}
-
-function mustHaveEvents({ group, number, execution }: CommandRecord): void {
-  demand(execution?.events?.appendedAt !== Infinity, 'events-before-answer', () => {
-    return `${group}: command ${number} is reported as complete, but its events aren't chosen`;
-  });
 }
 
 function at(execution: Execution): string {

@@ -1,165 +1,288 @@
-// A second implementation of the events and timers of defined machines. It runs the scripts in the chosen log, and never looks at a
-// node's outbox or timers. So it knows which events the log must append next, and which timers' commands must have an effect.
+// A second implementation of the machines from `defineMachine`. It runs the scripts in the chosen log on real objects, and never
+// looks at a node's rows or timers. So it knows what each command must answer and append, and which state each instance leaves.
+//
+// A command in rows runs on its proposer, so the log says which random numbers it got, and whether a flaky one threw. A command of
+// protocol 1 runs on every node: an error doesn't undo it, and its events wait for a later instance.
 import { isDeepStrictEqual } from 'node:util';
-import type { InstanceId } from '../../../src/core/ids.js';
+import type { GroupId, InstanceId, NodeId } from '../../../src/core/ids.js';
+import type { Command } from '../../../src/state/format/command.js';
+import { recordedOutcomeOf } from '../../../src/state/format/execution-result.js';
 import type { StreamValue } from '../../../src/state/format/stream-values.js';
-import { demand, Violation } from '../violation.js';
-import { EVENT_MACHINES, type Script } from '../world/event-machines.js';
+import type { CommandOutcome } from '../../../src/state/outcome.js';
+import { demand } from '../violation.js';
+import { canRun, EVENT_MACHINES } from '../world/event-machines.js';
+import type { SimNode } from '../world/node.js';
+import * as scripts from '../world/scripts.js';
+import { RewritesModel } from './rewrites-model.js';
 import type { Effect, Moment, StreamsModel } from './streams-model.js';
 
 /** A timer with this delay is never due within a run. */
 export const DISTANT_MS = 3_600_000;
+/** A run doesn't wait for a timer that has been postponed for longer. */
+const AWAITED_PAUSE_MS_MAX = 15_000;
+const FAILED_MS = 1000;
+const CRASHED_MS = 3000;
 
-export interface ModelEvent {
+interface ModelEvent {
   readonly stream: string;
   readonly valueJson: string;
   readonly metadataJson: string | null;
 }
 
-/** The events of one command. */
-export interface ModelEvents {
-  readonly instance: InstanceId;
-  readonly index: number;
+/** The events of a command of protocol 1. */
+interface Waiting {
+  readonly machine: string;
+  readonly where: string;
   readonly events: readonly ModelEvent[];
-  /** The instance that has appended them, or Infinity. */
-  appendedAt: InstanceId;
-}
-
-export interface ScriptEffect extends Effect {
-  /** Absent if the script has left none. */
-  readonly events?: ModelEvents | undefined;
 }
 
 interface ModelTimer {
-  readonly script: Script;
+  readonly script: scripts.Script;
   readonly clock: 'timeMs' | 'wallMs';
   readonly atMs: number;
   /** The true time before which it must not fire, counted from the client's request. */
   readonly notBefore: number;
-  readonly isDistant: boolean;
+  readonly isAwaited: boolean;
+  readonly failures: number;
+  readonly crashes: number;
 }
 
 interface Machine {
-  runs: number;
+  readonly name: string;
+  state: scripts.ScriptState;
+  /** 0 until the log has shown it. */
+  version: number;
+  /** Whether it has had a command of protocol 1, and isn't converted yet. */
+  isFormer: boolean;
   readonly timers: Map<string, ModelTimer>;
+  /** The sum of the state after each instance that may have changed it. */
+  readonly sums: [instance: InstanceId, sum: number][];
+}
+
+/** A command at its place in the log. */
+interface Call {
+  readonly machine: Machine;
+  readonly script: scripts.Script;
+  readonly moment: Moment;
+  readonly where: string;
+  /** The true time from which its durations count. */
+  readonly since: number;
 }
 
 export class EventsModel {
   readonly counts = {
     events: 0,
-    'events of failed commands': 0,
+    'undone commands': 0,
     'fired durations': 0,
     'fired dates': 0,
     'cleared or replaced timers': 0,
-    'skipped timers': 0,
+    'postponed timers': 0,
+    'commands blamed for a crash': 0,
+    'commands of a newer app': 0,
+    'commands of protocol 1': 0,
+    migrations: 0,
+    conversions: 0,
   };
-  readonly #where: string;
+  readonly rewrites: RewritesModel;
+  readonly #group: GroupId;
   readonly #streams: StreamsModel;
   readonly #now: () => number;
-  readonly #machines = new Map(EVENT_MACHINES.map((name): [string, Machine] => [name, { runs: 0, timers: new Map() }]));
-  /** In the order of the log. Those from `#appended` on are waiting. */
-  readonly #commands: ModelEvents[] = [];
-  #appended = 0;
-  /** By position in the log: the `runs` that the command must find, or why a timer's command must not reach its function. */
-  readonly #expected = new Map<string, number | 'early' | 'gone'>();
+  readonly #machines = new Map(EVENT_MACHINES.map((name) => [name, newMachine(name)]));
+  readonly #outbox: Waiting[] = [];
 
-  constructor(group: string, streams: StreamsModel, now: () => number) {
-    this.#where = group;
+  constructor(group: GroupId, streams: StreamsModel, now: () => number) {
+    this.#group = group;
     this.#streams = streams;
     this.#now = now;
+    this.rewrites = new RewritesModel(group, (name, version, instance) => this.#rewritten(name, version, instance));
   }
 
-  /** Runs a client's command or a timer's. `since` is the true time from which its durations count. */
-  run(name: string, { steps, ending }: Script, moment: Moment, since: number): ScriptEffect {
-    const { instance, index } = moment;
-    const machine = this.#machines.get(name) as Machine;
-    this.#expected.set(`${instance}.${index}`, machine.runs);
-    if (ending === 'reject') return { code: 'command-rejected', result: null };
-    const added: ModelEvent[] = [];
-    for (const step of steps) {
-      if (step.op === 'append') {
-        const metadataJson = step.metadata === undefined ? null : JSON.stringify(step.metadata);
-        added.push({ stream: step.stream, valueJson: JSON.stringify([machine.runs, step.text]), metadataJson });
-        continue;
-      }
-      if (machine.timers.delete(step.name)) this.counts['cleared or replaced timers']++;
-      if (step.op === 'clear') continue;
-      // A date that has passed counts as no delay, even if the next proposer's clock is behind.
-      const clock = step.isDate && step.ms > 0 ? 'wallMs' : 'timeMs';
-      const notBefore = since + (step.isDate ? 0 : Math.max(0, step.ms));
-      const due = { clock, atMs: moment[clock] + step.ms, notBefore, isDistant: step.ms === DISTANT_MS } as const;
-      machine.timers.set(step.name, { script: step.later, ...due });
+  /** Runs the command of a client or a timer. `added` has its values of streams, and `sentAt` returns when a client sent it. */
+  run(command: Command, moment: Moment, added: readonly StreamValue[], sentAt: (n: number) => number): Effect {
+    const machine = this.#machines.get(command.machine) as Machine;
+    const script: scripts.Script = JSON.parse(Buffer.from(command.bytes).toString());
+    const where = `${this.#group}/${moment.instance}.${moment.index} of ${machine.name}`;
+    const timer = command.timer === undefined ? undefined : machine.timers.get(command.timer);
+    const call = { machine, script, moment, where, since: timer?.notBefore ?? sentAt(script.n) };
+    const outcome = command.executionResult && recordedOutcomeOf(command.executionResult);
+    this.rewrites.mustNotRun(machine.name, where);
+    const effect = outcome
+      ? this.#runInRows(call, command.timer, outcome, added)
+      : this.#runFormer(call, command.timer);
+    machine.sums.push([moment.instance, scripts.sumOf(machine.state)]);
+    return effect;
+  }
+
+  #runInRows(call: Call, timer: string | undefined, outcome: CommandOutcome, added: readonly StreamValue[]): Effect {
+    const { machine, script, moment, where } = call;
+    demand(!machine.isFormer, 'rewrites-are-whole', () => `${where} runs on rows, but its state isn't converted`);
+    if (timer !== undefined) {
+      const due = machine.timers.get(timer);
+      demand(due !== undefined && isDeepStrictEqual(due.script, script), 'timers-fire-once', () => {
+        return `${where} runs the timer ${timer}, which has fired, or was cleared or replaced`;
+      });
+      demand(moment[due.clock] >= due.atMs, 'never-early', () => `${where} runs the timer ${timer}, which isn't due`);
     }
-    machine.runs++;
-    const events = added.length === 0 ? undefined : { instance, index, events: added, appendedAt: Infinity };
-    if (events !== undefined) this.#commands.push(events);
-    if (ending === 'return') return { code: null, result: { runs: machine.runs }, events };
-    this.counts['events of failed commands'] += added.length;
-    return { code: 'machine-failed', result: null, events };
+    if (!outcome.applied) {
+      demand(added.length === 0, 'all-or-nothing', () => `${where} is refused, but has events`);
+      this.#refused(call, timer, outcome.code, outcome.reason);
+      return { code: outcome.code, result: null };
+    }
+    demand(['return', 'flaky'].includes(script.ending), 'all-or-nothing', () => `${where} must ${script.ending}`);
+    if (timer !== undefined) this.#fire(call, timer);
+    const { luck, increment } = added[0] === undefined ? scripts.PLAIN : JSON.parse(String(added[0].bytes));
+    machine.version ||= Object(outcome.result).version;
+    const events = this.#applyEffects(call, { luck, increment });
+    scripts.change(machine.state, script, { luck, increment });
+    const result = timer === undefined ? scripts.resultOf(machine.state, script, machine.version) : null;
+    demand(isDeepStrictEqual(outcome.result, result), 'all-or-nothing', () => {
+      return `${where} returns ${JSON.stringify(outcome.result)}, not ${JSON.stringify(result)}`;
+    });
+    this.#append(added.map(eventIn), events, moment);
+    return { code: null, result };
+  }
+
+  #refused(call: Call, timer: string | undefined, code: string, reason: string): void {
+    const { script, where } = call;
+    // A process that has announced a command and is gone might have been ended by it (announcements.ts).
+    const isBlamed = this.rewrites.hasAnnouncements && /a process has ended|the timer runs later/.test(reason);
+    const lacksCode = code === 'needs-upgrade' || (script.type === 'mark' && reason.includes('has no function'));
+    demand(isBlamed || lacksCode || code === REFUSALS[script.ending], 'honest-outcome', () => {
+      return `${where} must ${script.ending}, but is refused with ${code}: ${reason}`;
+    });
+    this.counts[isBlamed ? 'commands blamed for a crash' : 'undone commands']++;
+    if (timer === undefined) return;
+    if (code === 'command-rejected') this.#fire(call, timer);
+    else this.#postpone(call, timer, isBlamed);
+  }
+
+  #postpone({ machine, moment }: Call, name: string, isCrash: boolean): void {
+    const timer = machine.timers.get(name) as ModelTimer;
+    const { crashes, failures, script } = timer;
+    const pauseMs = isCrash ? CRASHED_MS * 4 ** crashes : FAILED_MS * 2 ** failures;
+    const isAwaited = pauseMs <= AWAITED_PAUSE_MS_MAX && (isCrash || script.ending !== 'throw');
+    const counted = isCrash ? { crashes: crashes + 1 } : { failures: failures + 1 };
+    machine.timers.set(name, { ...timer, ...counted, clock: 'timeMs', atMs: moment.timeMs + pauseMs, isAwaited });
+    this.counts['postponed timers']++;
   }
 
   /** The log can have the command of a timer that an earlier command of the same instance has cleared or replaced. */
-  fire(name: string, timerName: string, script: Script, moment: Moment): ScriptEffect {
-    const { timers } = this.#machines.get(name) as Machine;
-    const timer = timers.get(timerName);
-    const isSet = timer !== undefined && isDeepStrictEqual(timer.script, script);
-    if (!isSet || moment[timer.clock] < timer.atMs) {
-      this.#expected.set(`${moment.instance}.${moment.index}`, isSet ? 'early' : 'gone');
-      this.counts['skipped timers']++;
-      return { code: 'precondition-failed', result: null };
+  #runFormer(call: Call, timer: string | undefined): Effect {
+    const { machine, script, moment, where } = call;
+    Object.assign(machine, { isFormer: true, version: 1 });
+    this.counts['commands of protocol 1']++;
+    if (timer !== undefined) {
+      const due = machine.timers.get(timer);
+      if (due === undefined || !isDeepStrictEqual(due.script, script) || moment[due.clock] < due.atMs)
+        return { code: 'precondition-failed', result: null };
+      this.#fire(call, timer);
     }
+    const events = script.ending === 'reject' ? [] : this.#applyEffects(call, scripts.PLAIN);
+    if (events.length > 0) this.#outbox.push({ machine: machine.name, where, events });
+    scripts.change(machine.state, script, scripts.PLAIN);
+    const code = REFUSALS[script.ending];
+    return { code, result: code === null ? scripts.resultOf(machine.state, script, 1) : null };
+  }
+
+  #fire({ machine, where }: Call, name: string): void {
+    const { clock, notBefore } = machine.timers.get(name) as ModelTimer;
     // The group's time has whole milliseconds.
-    demand(this.#now() + 1 >= timer.notBefore, 'never-early', () => {
-      return `${this.#where}/${moment.instance} fires ${timerName} of ${name} ${timer.notBefore - this.#now()} ms before its time`;
+    demand(this.#now() + 1 >= notBefore, 'never-early', () => {
+      return `${where} fires ${name} ${notBefore - this.#now()} ms before its time`;
     });
-    timers.delete(timerName);
-    this.counts[timer.clock === 'timeMs' ? 'fired durations' : 'fired dates']++;
-    return this.run(name, script, moment, timer.notBefore);
+    machine.timers.delete(name);
+    this.counts[clock === 'timeMs' ? 'fired durations' : 'fired dates']++;
   }
 
-  /** A command of the engine has added these values to streams. They must be all events of the oldest commands that wait. */
-  append(logged: readonly StreamValue[], moment: Moment): void {
-    const given = logged.map(({ stream, bytes, metadataJson }) => ({ stream, valueJson: String(bytes), metadataJson }));
-    while (given.length > 0) {
-      const oldest = this.#commands[this.#appended++];
-      const next = given.splice(0, oldest?.events.length ?? given.length);
-      demand(oldest !== undefined && isDeepStrictEqual(next, oldest.events), 'events-once-in-order', () => {
-        return `${this.#where}/${moment.instance} appends ${JSON.stringify(next)}, but next is ${JSON.stringify(oldest ?? null)}`;
-      });
-      oldest.appendedAt = moment.instance;
-      for (const event of oldest.events) this.#streams.appendEvent(event, moment);
-      this.counts.events += next.length;
+  /** Sets and clears the script's timers, and returns its events. */
+  #applyEffects({ machine, script, moment, since }: Call, variant: scripts.Variant): readonly ModelEvent[] {
+    if (script.type === 'mark') this.counts['commands of a newer app']++;
+    const events: ModelEvent[] = [];
+    for (const step of script.steps) {
+      if (step.op === 'append') {
+        const valueJson = JSON.stringify(scripts.eventOf(step.text, machine.state, machine.version, variant));
+        const metadataJson = step.metadata === undefined ? null : JSON.stringify(step.metadata);
+        events.push({ stream: step.stream, valueJson, metadataJson });
+      } else if (step.op !== 'change' && machine.timers.delete(step.name)) this.counts['cleared or replaced timers']++;
+      if (step.op !== 'set') continue;
+      // A date that has passed counts as no delay, even if the next proposer's clock is behind.
+      const clock = step.isDate && step.ms > 0 ? 'wallMs' : 'timeMs';
+      const notBefore = since + (step.isDate ? 0 : Math.max(0, step.ms));
+      const due = { clock, atMs: moment[clock] + step.ms, notBefore, isAwaited: step.ms !== DISTANT_MS } as const;
+      machine.timers.set(step.name, { script: step.later, ...due, failures: 0, crashes: 0 });
+    }
+    return events;
+  }
+
+  /** The outbox has added these values to streams. They must be all events of the oldest commands that wait. */
+  appendWaiting(added: readonly StreamValue[], moment: Moment): void {
+    for (const given = added.map(eventIn); given.length > 0; ) {
+      const events = this.#outbox.shift()?.events ?? [];
+      this.#append(given.splice(0, events.length || given.length), events, moment);
     }
   }
 
-  /** A node runs the script at this position, on a machine that has had `runs` before. */
-  onRun(node: string, machine: string, runs: number, instance: InstanceId, index: number): void {
-    const expected = this.#expected.get(`${instance}.${index}`);
-    if (expected === runs) return;
-    const what = `${node} ${this.#where} runs ${instance}.${index} of ${machine}`;
-    if (expected === undefined) throw new Violation('executed-once', `${what}, which must not reach its machine`);
-    if (expected === 'early') throw new Violation('never-early', `${what}, but that timer isn't due`);
-    if (expected === 'gone')
-      throw new Violation('timers-fire-once', `${what}, but that timer has fired or was cleared`);
-    throw new Violation('timers-fire-once', `${what} after ${runs} commands and timers, not after ${expected}`);
-  }
-
-  /** Returns the instance with the last event in these streams of the commands up to `instance`: -1 if there is none, Infinity if it waits. */
-  lastEventAt(instance: InstanceId, streamPrefix: string): InstanceId {
-    const last = this.#commands.findLast((command) => {
-      return command.instance <= instance && command.events.some(({ stream }) => stream.startsWith(streamPrefix));
+  #append(given: readonly ModelEvent[], events: readonly ModelEvent[], moment: Moment): void {
+    demand(isDeepStrictEqual(given, events), 'events-once-in-order', () => {
+      return `${this.#group}/${moment.instance} appends ${JSON.stringify(given)}, not ${JSON.stringify(events)}`;
     });
-    return last?.appendedAt ?? -1;
+    for (const event of events) this.#streams.appendEvent(event, moment);
+    this.counts.events += events.length;
   }
 
-  /** Says which events wait or which timer has yet to fire, or returns null. */
-  lackAmong(): string | null {
-    const waiting = this.#commands[this.#appended];
-    if (waiting !== undefined) return `${this.#where} lacks the events of ${waiting.instance}.${waiting.index}`;
-    for (const [machine, { timers }] of this.#machines) {
-      for (const [name, { clock, atMs, isDistant }] of timers)
-        if (!isDistant) return `${this.#where} has not fired ${name} of ${machine}, which is due at ${clock} ${atMs}`;
+  #rewritten(name: string, version: number, instance: InstanceId): void {
+    const machine = this.#machines.get(name) as Machine;
+    const waiting = this.#outbox.find((each) => each.machine === name);
+    demand(waiting === undefined, 'events-once-in-order', () => {
+      return `${this.#group}/${instance} ends the conversion before the events of ${waiting?.where} are appended`;
+    });
+    this.counts[version === 1 ? 'conversions' : 'migrations']++;
+    if (version > 1) machine.state = scripts.migrate(machine.state);
+    Object.assign(machine, { isFormer: false, version });
+    machine.sums.push([instance, scripts.sumOf(machine.state)]);
+  }
+
+  /** A node has answered a query with this sum, after it has applied `instance`. */
+  onQuery(node: NodeId, name: string, instance: InstanceId, sum: unknown): void {
+    const [at, expected] = this.#machines.get(name)?.sums.findLast(([each]) => each <= instance) ?? [];
+    demand(sum === expected, 'all-or-nothing', () => {
+      return `${node} ${this.#group} has another state of ${name} after ${instance} than the one since ${at}`;
+    });
+  }
+
+  /** Says which events wait, which timer has yet to fire or which rewrite has yet to end, or returns null. */
+  lackAmong(living: readonly SimNode[]): string | null {
+    const [waiting] = this.#outbox;
+    if (waiting !== undefined) return `the events of ${waiting.where} are missing`;
+    const apps = living.flatMap(({ id, running }) => {
+      const members = running?.group(this.#group)?.members.list().members ?? [];
+      return running && members.some((member) => member.id === id && member.role === 'voter') ? running.app : [];
+    });
+    for (const { name: machine, isFormer, timers, version } of this.#machines.values()) {
+      if (this.rewrites.isUnfinished(machine, isFormer)) return `${this.#group} has not rewritten ${machine}`;
+      for (const [name, { clock, atMs, isAwaited, script }] of timers) {
+        if (isAwaited && apps.some((app) => canRun(app, machine, version, script)))
+          return `${this.#group} has not fired ${name} of ${machine}, which is due at ${clock} ${atMs}`;
+      }
     }
     return null;
   }
+}
+
+/** The code with which a script can end. */
+const REFUSALS = {
+  return: null,
+  reject: 'command-rejected',
+  throw: 'machine-failed',
+  flaky: 'machine-failed',
+  overflow: 'too-much-work',
+} as const;
+
+function newMachine(name: string): Machine {
+  const state = { ...scripts.initialState(), marks: new Set<number>() };
+  return { name, state, version: 0, isFormer: false, timers: new Map(), sums: [[-1, scripts.sumOf(state)]] };
+}
+
+function eventIn({ stream, bytes, metadataJson }: StreamValue): ModelEvent {
+  return { stream, valueJson: String(bytes), metadataJson };
 }

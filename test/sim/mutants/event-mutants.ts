@@ -1,104 +1,179 @@
-// Mistakes in the events and timers of defined machines, which seeds of the simulator find, or else a scripted test.
-import { after, always, instead, type Mutant, mutant, never, scripted, skip } from './mutant.js';
+// Mistakes in the machines from `defineMachine`, which seeds of the simulator find, or else a scripted test.
+import { after, always, instead, type Mutant, mutant, never, skip } from './mutant.js';
 
-export const EVENT_MUTANTS: readonly Mutant[] = [
-  mutant('appended events stay in the outbox', { 'appended-events-leave': skip }, 'events-once-in-order', 'events'),
+const APPEND = 'const append = (event) => void this.#group.machines.get(STREAM).append(event, context);';
+
+const IN_ROWS: readonly Mutant[] = [
   mutant(
-    'the newest events are appended first',
-    { 'oldest-events-go-first': instead('return [...this.#ordered].at(-1);') },
-    'events-once-in-order',
+    'a command that ran ahead is used after the tables have changed',
+    { 'runs-ahead-need-their-tables': instead('ahead !== null') },
+    'all-or-nothing',
+    'events',
+  ),
+  mutant(
+    'commands run ahead on the changes of one that has failed',
+    { 'runs-ahead-end-at-a-refusal': never },
+    'all-or-nothing',
+    'events',
+  ),
+  mutant(
+    'a command that throws keeps its events',
+    {
+      'errors-have-no-effects': ['return', 'return (effects.events.forEach(append)) ??'],
+      'effects-follow-the-run': after(APPEND),
+    },
+    'all-or-nothing',
+    'events',
+  ),
+  mutant(
+    'a rejected command keeps its events',
+    {
+      'rejections-have-no-effects': after('if (saved === undefined) effects.events.forEach(append);'),
+      'effects-follow-the-run': after(APPEND),
+    },
+    'all-or-nothing',
+    'events',
+  ),
+  mutant(
+    'a rejected command keeps its timers',
+    {
+      'rejections-have-no-effects': after('for (const [name, timer] of effects.timers) this.#timers.set(name, timer);'),
+    },
+    'timers-fire-once',
     'events',
   ),
   mutant(
     "a command's events are appended backwards",
-    { 'events-keep-their-order': [';', '.toReversed();'] },
+    { 'events-keep-their-order': [')', '.toReversed())'] },
     'events-once-in-order',
     'events',
   ),
+  mutant('a timer stays when it has fired', { 'fired-timers-are-removed': skip }, 'timers-fire-once', 'events'),
+  mutant('a failed timer is not postponed', { 'failed-timers-are-postponed': skip }, 'never-early', 'events'),
   mutant(
-    'a command that throws loses its events and timers',
-    { 'only-rejections-drop-effects': ['throw error;', "{ ending ??= 'rejected'; throw error; }"] },
-    'events-once-in-order',
+    'a timer is dropped when its command fails',
+    { 'failed-timers-are-postponed': instead('this.#timers.fired(command);') },
+    'due-work-is-done',
     'events',
   ),
   mutant(
-    'a rejected command keeps its events and timers',
-    { 'rejections-drop-effects': skip },
-    'events-once-in-order',
-    'events',
-  ),
-  mutant(
-    'a timer that halts the group counts as fired',
-    { 'halted-timers-stay': [" && ending !== 'halted'", ''] },
-    'timers-fire-once',
-    'events-in-checkpoints',
-  ),
-  mutant(
-    'waiting events are lost with a checkpoint',
-    {
-      'outbox-is-restored': after('for (const row of [...this.#ordered]) this.#rows.replace(nameOf(row), undefined);'),
-    },
-    'events-before-answer',
-    'events-on-full-disks',
-  ),
-  mutant(
-    'a snapshot lacks the timers',
-    { 'snapshots-have-timers': instead('timers: []'), 'digests-have-timers': instead('') },
-    'timers-fire-once',
-    'events-in-checkpoints',
-  ),
-  mutant('a timer stays when it has fired', { 'halted-timers-stay': never }, 'timers-fire-once', 'events'),
-  mutant('a timer fires although it was cleared', { 'only-due-timers-fire': never }, 'timers-fire-once', 'events'),
-  mutant(
-    'a postponed timer fires at its former time',
-    { 'timers-wait-for-their-time': instead('true') },
-    'never-early',
-    'events',
-  ),
-  mutant(
-    'a replaced timer fires with its former command',
-    { 'timers-have-their-command': instead('true') },
+    'a timer fires although an earlier command of the value has cleared it',
+    { 'cleared-timers-leave-the-lane': instead('') },
     'timers-fire-once',
     'events',
   ),
   mutant('no node wakes up for a date', { 'dates-have-a-deadline': always }, 'due-work-is-done', 'events'),
   mutant(
-    'waiting events are only appended when a timer fires',
-    {
-      'events-have-a-deadline': instead('this.#eventsAt = NEVER;'),
-      'events-join-any-value': ['&&', '&& now >= this.#timersAt &&'],
-    },
-    'due-work-is-done',
+    'a Map keeps its entries when it is cleared',
+    { 'cleared-maps-get-a-table': skip },
+    'all-or-nothing',
     'events',
   ),
   mutant(
-    'an answer does not wait for the events',
-    { 'answers-wait-for-events': always },
-    'events-before-answer',
-    'events',
-  ),
-  scripted(
-    'the answer to a repeat does not wait for the events',
-    { 'repeats-wait-for-events': instead('result') },
-    'test/features/streams/machine-events.test.ts',
-    'a repeat waits for the events of the first command',
-  ),
-  scripted(
-    'the state of an idempotency key hides that events are waiting',
-    { 'outcomes-name-waiting-events': instead('false &&') },
-    'test/features/streams/machine-events.test.ts',
-    'if only the events are late, the error, a repeat and the state of the key all say that the command was committed',
-  ),
-  mutant(
-    'a reader is not told of waiting events',
-    { 'waiting-events-are-incomplete': never },
-    'events-before-answer',
+    'an object is copied when it gets a second place',
+    { 'unchanged-rows-join-the-sharing': never },
+    'all-or-nothing',
     'events',
   ),
   mutant(
-    'a checkpoint hides where the last events are',
-    { 'outbox-is-restored': instead('this.#appends = [];') },
-    'events-before-answer',
+    'a dropped table stays in the checksum',
+    { 'dropped-tables-leave-the-checksum': ['-checksum', '0'] },
+    'same-state',
     'events-in-checkpoints',
   ),
 ];
+
+const IN_DEPLOYS: readonly Mutant[] = [
+  mutant(
+    'a command runs during a rewrite',
+    { 'rewrites-stop-commands': never, 'rewrites-hold-proposals': ['true', 'false'] },
+    'rewrites-are-whole',
+    'deploys',
+  ),
+  mutant(
+    'the rows of a rewrite are accepted after it was given up on',
+    { 'stale-rewrites-are-refused': ['head.rewrite?.id !== command.id', 'false'] },
+    'rewrites-are-whole',
+    'deploys',
+  ),
+  mutant('a rewrite begins during another', { 'rewrites-begin-alone': never }, 'rewrites-are-whole', 'deploys'),
+  mutant('a rewrite waits forever for a dead runner', { 'silent-runners-expire': skip }, 'due-work-is-done', 'deploys'),
+  mutant(
+    'a migration leaves out the entries that it has changed in place',
+    { 'changed-tables-are-rewritten': ['overlay.changed.size === 0', 'true'] },
+    'all-or-nothing',
+    'deploys',
+  ),
+  mutant(
+    'a field that a deploy has added gets no initial value',
+    { 'new-fields-are-initialized': never },
+    'honest-outcome',
+    'deploys',
+  ),
+  mutant(
+    'only the master fires timers, even if it lacks their code',
+    { 'timers-follow-their-code': instead('return false;') },
+    'due-work-is-done',
+    'deploys',
+  ),
+];
+
+const IN_PROTOCOL_1: readonly Mutant[] = [
+  mutant(
+    'a machine is converted while its events are waiting',
+    { 'conversions-wait-for-the-outbox': never },
+    'events-once-in-order',
+    'upgrade',
+  ),
+  mutant(
+    'a conversion drops the timers',
+    { 'timers-are-converted': instead('timers: []') },
+    'due-work-is-done',
+    'upgrade',
+  ),
+  mutant(
+    'the log names no stream for the events of the outbox',
+    { 'outbox-is-logged-as-a-stream': skip },
+    'validity',
+    'upgrade',
+  ),
+  mutant('appended events stay in the outbox', { 'appended-events-leave': skip }, 'events-once-in-order', 'upgrade'),
+  mutant(
+    'in protocol 1, a command that throws loses its events and timers',
+    { 'only-rejections-drop-effects': ['throw error;', "{ ending ??= 'rejected'; throw error; }"] },
+    'events-once-in-order',
+    'upgrade',
+  ),
+  mutant(
+    'in protocol 1, a rejected command keeps its events and timers',
+    { 'rejections-drop-effects': skip },
+    'events-once-in-order',
+    'upgrade',
+  ),
+  mutant(
+    'in protocol 1, a snapshot lacks the timers',
+    { 'snapshots-have-timers': instead('timers: []'), 'digests-have-timers': instead('') },
+    'all-or-nothing',
+    'upgrade',
+  ),
+  mutant(
+    'in protocol 1, a timer fires although it was cleared',
+    { 'only-due-timers-fire': never },
+    'all-or-nothing',
+    'upgrade',
+  ),
+  mutant(
+    'in protocol 1, a postponed timer fires at its former time',
+    { 'timers-wait-for-their-time': instead('true') },
+    'all-or-nothing',
+    'upgrade',
+  ),
+  mutant(
+    'in protocol 1, a replaced timer fires with its former command',
+    { 'timers-have-their-command': instead('true') },
+    'all-or-nothing',
+    'upgrade',
+  ),
+];
+
+export const EVENT_MUTANTS: readonly Mutant[] = [...IN_ROWS, ...IN_DEPLOYS, ...IN_PROTOCOL_1];

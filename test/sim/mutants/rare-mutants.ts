@@ -851,10 +851,4 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'test/store/segment-store.test.ts',
     'a record that could not be read for a while survives a restart, although its segment has no index',
   ),
-  scripted(
-    'a restore appends the waiting events of an erased stream unchanged',
-    { 'erasure-enters-the-outbox': instead('chunks: state.chunks') },
-    'test/features/streams/machine-events.test.ts',
-    'a restore erases the waiting events of an erased stream, and no others',
-  ),
 ];
