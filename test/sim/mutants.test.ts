@@ -32,7 +32,10 @@ test('the scripted test of each rare mutant exists', async () => {
     let source = await readFile(path, 'utf8');
     // Several files can run the tests of one suite.
     if (source.includes(`from './suite.js'`)) source += await readFile(join(path, '..', 'suite.ts'), 'utf8');
-    assert.ok(source.includes(`test('${mutant.test}'`), `${mutant.file} lacks the test of "${mutant.name}"`);
+    assert.ok(
+      [`'`, '"'].some((quote) => source.includes(`test(${quote}${mutant.test}${quote}`)),
+      `${mutant.file} lacks the test of "${mutant.name}"`,
+    );
   }
 });
 

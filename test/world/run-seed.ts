@@ -1,5 +1,6 @@
 // Runs one seed: a cluster, one workload with faults, and then some operations.
 import { GONE_MS } from '../../src/engine/limits.js';
+import { PROTOCOLS } from '../../src/state/format/protocol.js';
 import { Cluster } from '../cluster/cluster.js';
 import { injectFaults } from './faults.js';
 import { Simulation } from './index.js';
@@ -62,6 +63,7 @@ async function runOnce(
   world.turnWatch = turnWatch;
   simulation.nodes.diskBytes = workload.diskBytes ?? Number.POSITIVE_INFINITY;
   simulation.nodes.goneMs = workload.goneMs ?? GONE_MS;
+  simulation.nodes.protocolsFor = () => workload.protocols ?? PROTOCOLS;
   simulation.nodes.groupLimits = GROUP_LIMITS[seed % GROUP_LIMITS.length] ?? {};
   let scene: Scene | null = null;
   let failure: Report['failure'] = null;

@@ -1,6 +1,8 @@
 // What a workload works with: a cluster with faults, clients in processes of their own, and the time without faults at the end.
+
 import { Paxmesh, PaxmeshError } from '../../packages/client/src/index.js';
 import type { Random } from '../../src/core/random.js';
+import type { Protocols } from '../../src/state/format/protocol.js';
 import type { Cluster } from '../cluster/cluster.js';
 import { eventually, pause } from '../cluster/node-process.js';
 import type { Simulation } from './index.js';
@@ -24,6 +26,8 @@ export interface Workload {
   readonly goneMs?: number;
   /** Set if the run can't continue with the operations in operations/index.ts. */
   readonly skipsOperations?: boolean;
+  /** The protocols that the nodes know at their first start. Default: those of this build. */
+  readonly protocols?: Protocols;
   /** Settings of each node. */
   readonly settings?: (id: string) => Readonly<Record<string, string>>;
 }

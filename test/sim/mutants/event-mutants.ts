@@ -78,7 +78,7 @@ const IN_ROWS: readonly Mutant[] = [
   mutant(
     'a dropped table stays in the checksum',
     { 'dropped-tables-leave-the-checksum': ['-checksum', '0'] },
-    'same-state',
+    'durable-before-sent',
     'events-in-checkpoints',
   ),
 ];
@@ -134,7 +134,7 @@ const IN_PROTOCOL_1: readonly Mutant[] = [
   mutant(
     'the log names no stream for the events of the outbox',
     { 'outbox-is-logged-as-a-stream': skip },
-    'validity',
+    'consumers-miss-nothing',
     'upgrade',
   ),
   mutant('appended events stay in the outbox', { 'appended-events-leave': skip }, 'events-once-in-order', 'upgrade'),
@@ -159,19 +159,19 @@ const IN_PROTOCOL_1: readonly Mutant[] = [
   mutant(
     'in protocol 1, a timer fires although it was cleared',
     { 'only-due-timers-fire': never },
-    'all-or-nothing',
+    'events-once-in-order',
     'upgrade',
   ),
   mutant(
     'in protocol 1, a postponed timer fires at its former time',
     { 'timers-wait-for-their-time': instead('true') },
-    'all-or-nothing',
+    'events-once-in-order',
     'upgrade',
   ),
   mutant(
     'in protocol 1, a replaced timer fires with its former command',
     { 'timers-have-their-command': instead('true') },
-    'all-or-nothing',
+    'events-once-in-order',
     'upgrade',
   ),
 ];
