@@ -1,6 +1,8 @@
 // Mistakes in the machines from `defineMachine`, which seeds of the simulator find, or else a scripted test.
-import { after, always, instead, type Mutant, mutant, never, skip } from './mutant.js';
+import { after, always, instead, type Mutant, mutant, never, scripted, skip } from './mutant.js';
 
+const RACES = 'test/sim/rewrite-races.test.ts';
+const STALE_ROWS = 'the rows of a migration are refused if they arrive after the cluster has given up on it';
 const APPEND = 'const append = (event) => void this.#group.machines.get(STREAM).append(event, context);';
 
 const IN_ROWS: readonly Mutant[] = [
@@ -90,14 +92,14 @@ const IN_DEPLOYS: readonly Mutant[] = [
     'rewrites-are-whole',
     'deploys',
   ),
-  mutant(
+  scripted(
     'the rows of a rewrite are accepted after it was given up on',
-    { 'stale-rewrites-are-refused': ['head.rewrite?.id !== command.id', 'false'] },
-    'rewrites-are-whole',
-    'deploys',
+    { 'stale-rewrites-are-refused': never },
+    RACES,
+    STALE_ROWS,
   ),
   mutant('a rewrite begins during another', { 'rewrites-begin-alone': never }, 'rewrites-are-whole', 'deploys'),
-  mutant('a rewrite waits forever for a dead runner', { 'silent-runners-expire': skip }, 'due-work-is-done', 'deploys'),
+  scripted('a rewrite waits forever for a silent runner', { 'silent-runners-expire': skip }, RACES, STALE_ROWS),
   mutant(
     'a migration leaves out the entries that it has changed in place',
     { 'changed-tables-are-rewritten': ['overlay.changed.size === 0', 'true'] },
@@ -110,11 +112,11 @@ const IN_DEPLOYS: readonly Mutant[] = [
     'honest-outcome',
     'deploys',
   ),
-  mutant(
+  scripted(
     'only the master fires timers, even if it lacks their code',
     { 'timers-follow-their-code': instead('return false;') },
-    'due-work-is-done',
-    'deploys',
+    RACES,
+    'a timer fires on the only node that has its function, although another one is the master',
   ),
 ];
 
