@@ -73,7 +73,7 @@ const IN_ROWS: readonly Mutant[] = [
   ),
   mutant(
     'an object is copied when it gets a second place',
-    { 'unchanged-rows-join-the-sharing': never },
+    { 'unchanged-rows-join-the-sharing': always },
     'all-or-nothing',
     'events',
   ),
