@@ -1,6 +1,7 @@
 // What the state and the engine know of the machines from `defineMachine`. The feature in src/features/machines implements it, and
 // docs/internals/machines.md tells how the parts work together.
 import type { InstanceId, Millis, NodeId } from '../core/ids.js';
+import type { ReadValue } from './format/batch.js';
 import type { Command } from './format/command.js';
 import type { RefusalCode } from './outcome.js';
 import type { Applied, Draft, MachineState, Moment, StateMachine, Timer, Timers } from './state-machine.js';
@@ -82,6 +83,8 @@ export interface AppMachine extends MachineState {
   readonly definedTimers: Timers;
   /** For each version that this node has, the types of its commands, or null if it has one function for all. */
   readonly types: ReadonlyMap<number, readonly string[] | null>;
+  /** The same for queries. */
+  readonly queryTypes: ReadonlyMap<number, readonly string[] | null>;
   /** Runs a command on its proposer. Throws RunLater. */
   run(command: Command, context: AppContext): AppApplied;
   /** Called on the proposer when a command has been undone because of its size. The log gets what this changes. */
@@ -136,6 +139,16 @@ export interface FormerState {
   readonly version: number;
   readonly state: object;
   readonly timers: readonly Timer[];
+}
+
+/** Collects the signs that a replay of protocol 1 has other rules than the run that wrote the log. */
+export interface LogEvidence {
+  /** Called before each value of the replay is applied. */
+  inspect(instance: InstanceId, value: ReadValue): void;
+  /** Called when a record has shown that the state is right so far. */
+  confirmed(): void;
+  /** Returns the machines whose rules the log contradicts. `isOnlyOfProtocol1` says that no proposer had a later build. */
+  changed(isOnlyOfProtocol1: boolean): readonly string[];
 }
 
 /** Runs a machine's commands on every node, like a low-level machine, until its state is in rows. See migrations/protocol-1. */

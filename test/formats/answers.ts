@@ -44,6 +44,8 @@ export interface Comparison {
 
 /** Fields that depend on the node, its history or the time. */
 const VARYING = ['gid', 'checksum', 'cursor', 'lagMs', 'lastChosen', 'overdueMs'];
+/** Fields of a machine's activity that only protocol 1 has, and that it lacks. */
+const BY_PROTOCOL = ['pendingEvents', 'migration'];
 const WORDING = ['title', 'detail', 'reason'];
 /** The fields of a group's status that belong to its state. */
 const GROUP_FIELDS = ['group', 'halted', 'machineVersions', 'machineActivity', 'movedBytes'];
@@ -120,7 +122,8 @@ async function assertExchanges(
     if (comparison.except?.test(name) || (comparison.isNewHistory && isLogOfRows(recorded))) continue;
     const found = await sendAgain(url, recorded);
     const end = ends[/groups\/([^/]+)/.exec(recorded.line)?.[1] ?? 'main'] ?? -1;
-    const [actual, expected] = [found, recorded].map((each) => comparable(each, end, comparison));
+    const ignored = JSON.stringify(recorded.answer).includes('"pendingEvents"') ? BY_PROTOCOL : [];
+    const [actual, expected] = [found, recorded].map((each) => comparable(each, end, comparison, ignored));
     if (comparison.isNewHistory && recorded.line.startsWith('PUT') && fenceOf(found) > fenceOf(recorded))
       Object.assign(actual?.answer ?? {}, { fence: fenceOf(recorded) });
     assert.deepEqual({ [name]: actual }, { [name]: expected });
@@ -150,7 +153,12 @@ function fenceOf({ status, answer }: Exchange): number {
 }
 
 /** Returns the answer without what may differ between two nodes that have opened the same sample. */
-function comparable({ line, status, answer }: Exchange, end: number, { isNewHistory, isUnnumbered }: Comparison) {
+function comparable(
+  { line, status, answer }: Exchange,
+  end: number,
+  { isNewHistory, isUnnumbered }: Comparison,
+  ignored: readonly string[],
+) {
   if (line.includes('/machines/')) return { status, answer };
   const isGroup = /^GET \/v1\/groups(?:\/[^/]+)?$/.test(line);
   const hasRevisions = line.includes('/streams/');
@@ -160,8 +168,10 @@ function comparable({ line, status, answer }: Exchange, end: number, { isNewHist
     if (typeof value !== 'object' || value === null) return value;
     const entries = Object.entries(value).map(([key, each]) => [(isUnnumbered && RENAMED[key]) || key, each]);
     const fields = Object.fromEntries(entries);
-    for (const key of [...VARYING, ...(isUnnumbered ? SINCE_UNNUMBERED : [])]) delete fields[key];
+    for (const key of [...VARYING, ...ignored, ...(isUnnumbered ? SINCE_UNNUMBERED : [])]) delete fields[key];
     if (isGroup && 'group' in fields) for (const key in fields) if (!GROUP_FIELDS.includes(key)) delete fields[key];
+    // The timers of this machine keep failing.
+    if (fields.flaky?.timers !== undefined) fields.flaky = { timers: fields.flaky.timers };
     // The wording of an error can change, unless it comes from the app.
     if ('code' in fields && fields.code !== 'command-rejected') for (const key of WORDING) delete fields[key];
     if (isNewHistory && Array.isArray(fields.values))

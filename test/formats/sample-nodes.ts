@@ -53,7 +53,7 @@ export async function startRestored(
   }
 }
 
-/** Waits until the outbox of `main` is empty. With `isFuture`, also waits for all timers and expiries. */
+/** Waits until the outbox of `main` is empty, and all machines are converted. With `isFuture`, also waits for all timers and expiries. */
 export function untilSettled(url: string, isFuture = false): Promise<void> {
   const read = async (path: string) => JSON.stringify((await send(url, { line: `GET /v1/groups/main${path}` })).answer);
   return eventually('no work is due', async () => {
@@ -61,6 +61,8 @@ export function untilSettled(url: string, isFuture = false): Promise<void> {
     const counter = await read('/machines/counter');
     const status = await read('');
     if (/"pendingEvents":[1-9]/.test(status)) return false;
+    if (JSON.stringify((await send(url, { line: 'GET /v1/groups' })).answer).includes('"kind":"conversion"'))
+      return false;
     if (!isFuture) return true;
     const expiring = counter + status + (await read('/kv')) + (await read('/locks')) + (await read('/streams'));
     return !/"timers":[1-9]|"dueAtMs":\d|"owner"|\/session"|\/expiring"/.test(expiring);

@@ -1,13 +1,13 @@
 // Remote procedure calls between nodes, for everything that isn't a message of a group's protocol. Calls use the existing peer
 // links, so they need no address, token or certificate of their own, and work even if an app doesn't serve the HTTP API.
 //
-//     services      status, applied, group, backup, forwarded HTTP requests
+//     services      status, applied, group, queries, backup, forwarded HTTP requests
 //     calls.ts      names the service, and carries its arguments and its result or error
 //     tunnels.ts    one byte stream per call, with flow control
 //     Transport     one link per peer, shared with Paxos
 //
 // cluster-status.ts is the `status` service. The others are next to their users: fleet/removals.ts, node/remote-group.ts,
-// admin/backup.ts and plugins/elsewhere.ts.
+// group/reads/remote-queries.ts, admin/backup.ts and plugins/elsewhere.ts.
 //
 // Each call opens its own tunnel. The caller first writes the service's name and arguments, as a length-prefixed frame. A service
 // registered with `serve` replies with one such frame and ends the tunnel. One registered with `listen` gets the tunnel itself,
@@ -34,10 +34,10 @@ interface Call {
   readonly args: unknown;
 }
 
-type Answer =
-  | { readonly result: unknown }
-  | { readonly problem: readonly [ErrorCode, string, ErrorExtras] }
-  | { readonly error: unknown };
+/** An error in a form that keeps its code when it's copied. */
+export type Failure = { readonly problem: readonly [ErrorCode, string, ErrorExtras] } | { readonly error: unknown };
+
+type Answer = { readonly result: unknown } | Failure;
 
 /** Handles one call. Must end or destroy the tunnel. */
 type Service<Args = never> = (args: Args, tunnel: Tunnel) => unknown;
@@ -137,15 +137,23 @@ export async function readResult<Result>(tunnel: Tunnel, from: NodeId, mayWrite:
   const reply = await unpack<Answer>(tunnel);
   if (reply === null) throw connectionLost(from, mayWrite);
   if ('result' in reply) return reply.result as Result;
-  throw 'problem' in reply ? new PaxmeshError(...reply.problem) : reply.error;
+  throw errorOf(reply);
+}
+
+export function failureOf(error: unknown): Failure {
+  if (!(error instanceof PaxmeshError)) return { error };
+  const { code, message, outcome, status, extensions: details, isDecided, replayed, retryAfterMs } = error;
+  const extras = { outcome, status, details, isDecided, replayed, ...(retryAfterMs !== null && { retryAfterMs }) };
+  return { problem: [code, message, extras] };
+}
+
+export function errorOf(failure: Failure): unknown {
+  return 'problem' in failure ? new PaxmeshError(...failure.problem) : failure.error;
 }
 
 function packError(error: unknown): Buffer {
   try {
-    if (!(error instanceof PaxmeshError)) return pack({ error });
-    const { code, message, outcome, status, extensions: details, isDecided, replayed, retryAfterMs } = error;
-    const extras = { outcome, status, details, isDecided, replayed, ...(retryAfterMs !== null && { retryAfterMs }) };
-    return pack({ problem: [code, message, extras] });
+    return pack(failureOf(error));
   } catch {
     // The error contains a value that cannot be serialized.
     return pack({ problem: ['internal', String(error), {}] });

@@ -41,6 +41,7 @@ export class DefinedMachine implements AppMachine {
   readonly name: string;
   readonly version: number;
   readonly types: AppMachine['types'];
+  readonly queryTypes: AppMachine['queryTypes'];
   readonly host: MachineHost;
   readonly timers: MachineTimers;
   readonly #commands: MachineCommands;
@@ -53,11 +54,8 @@ export class DefinedMachine implements AppMachine {
   constructor(host: MachineHost, group: FeatureContext) {
     this.name = host.name;
     this.version = host.newest.version;
-    this.types = new Map(
-      Array.from(host.rules, ([version, { definition }]) => {
-        return [version, typeof definition.apply === 'function' ? null : Object.keys(definition.apply)];
-      }),
-    );
+    this.types = typesOf(host.rules, 'apply');
+    this.queryTypes = typesOf(host.rules, 'query');
     this.host = host;
     this.timers = new MachineTimers(host.catalog, host.name);
     this.#commands = new MachineCommands(host, this.timers, group);
@@ -208,6 +206,15 @@ export class DefinedMachine implements AppMachine {
       throw new WrongReturn(`this node lacks version ${version}; add that definition as upgrade.from`);
     return rules;
   }
+}
+
+function typesOf(rules: ReadonlyMap<number, Rules>, member: 'apply' | 'query'): AppMachine['types'] {
+  return new Map(
+    Array.from(rules, ([version, { definition }]) => {
+      const handlers = definition[member] ?? {};
+      return [version, typeof handlers === 'function' ? null : Object.keys(handlers)];
+    }),
+  );
 }
 
 function answerOf(returned: unknown, machine: string): unknown {

@@ -207,6 +207,11 @@ export class ObjectMachine implements FormerMachine {
     return timer !== undefined && lateMsOf(timer, now) >= 0 && timer.json === asBuffer(bytes).toString();
   }
 
+  /** Returns whether this is the command of a timer that isn't set. */
+  lacksTimerOf({ timer, bytes }: Command): boolean {
+    return timer !== undefined && this.#timers.get(timer)?.json !== asBuffer(bytes).toString();
+  }
+
   #applied(): void {
     const contents = this.#contents;
     if (++contents.commandsSinceSum * VALUES_PER_COMMAND < contents.lastSum.values) return;

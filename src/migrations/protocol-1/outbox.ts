@@ -8,7 +8,7 @@
 import { BadCommand } from '../../base/checks.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import type { FeatureContext, StateFeature, TimedMachine, WriteContext } from '../../state/built-in-machine.js';
-import type { Encoding } from '../../state/format/command.js';
+import type { Command, Encoding } from '../../state/format/command.js';
 import type { WaitingValue } from '../../state/snapshot/stream-erasure.js';
 import type { Applied } from '../../state/state-machine.js';
 import { STREAM } from '../../state/stream-values.js';
@@ -24,7 +24,7 @@ export const outbox: StateFeature<Outbox> = { name: '$outbox', create: (context)
 export type MachineEvent = WaitingValue;
 
 /** The events of one command. */
-interface CommandEvents {
+export interface CommandEvents {
   readonly instance: InstanceId;
   readonly index: number;
   readonly machine: string;
@@ -101,6 +101,19 @@ export class Outbox implements TimedMachine {
     return this.nextExpiryMs;
   }
 
+  /** Oldest first. */
+  get rows(): Iterable<CommandEvents> {
+    return this.#ordered;
+  }
+
+  get oldest(): CommandEvents | undefined {
+    return this.#ordered.first;
+  }
+
+  row(name: string): CommandEvents | undefined {
+    return this.#rows.peek(name);
+  }
+
   hasEventsOf(machine: string): boolean {
     return (this.#bytes.get(machine) ?? 0) > 0;
   }
@@ -150,6 +163,12 @@ function bytesIn(text: string, encoding: Encoding): Buffer {
   return Buffer.from(text, encoding === 'json' ? 'utf8' : encoding);
 }
 
+/** Returns the names of the rows that a command in the log removes. Commands never change the table in any other way. */
+export function removedBy({ executionResult }: Command): readonly string[] {
+  const [, ...rows] = executionResult?.[0].find(([kind]) => kind === KIND) ?? [];
+  return rows.filter((_, at) => at % 2 === 0) as string[];
+}
+
 /** Returns a line of a snapshot of the tables, with each waiting event in it replaced by the result of `change`. */
 export function mapEvents(line: TableChanges, change: (event: MachineEvent) => MachineEvent): TableChanges {
   const [kind, ...rows] = line;
@@ -162,7 +181,7 @@ export function mapEvents(line: TableChanges, change: (event: MachineEvent) => M
 }
 
 /** Returns about how much memory the events take, which is more than they add to the log. */
-function bytesOf(events: readonly MachineEvent[]): number {
+export function bytesOf(events: readonly MachineEvent[]): number {
   let bytes = 0;
   for (const [stream, , text, metadataJson] of events)
     bytes += EVENT_BYTES + stream.length + bytesOfText(text) + (metadataJson?.length ?? 0);

@@ -16,6 +16,9 @@
 // has copied the state of one that is in service (checkpoints/state-repair.ts). That difference isn't stored, so if all nodes have
 // edited rules, the former code still continues.
 //
+// Commit 260645b4 has no such records. After it, a clean stop has left the variable `stopped`, and the log itself is
+// searched for signs of other rules (migrations/protocol-1/log-evidence.ts).
+//
 // Records cost no sync while the log grows, because they join the flush of the next vote. Only a group that falls idle starts a
 // flush for them. A crash can therefore lose the record of the last instance, which then isn't compared.
 //
@@ -29,8 +32,11 @@
 //    commands, and digests of different versions aren't, because the same state can have another form.
 // 4. A record doesn't count if the majority has overruled this node's state since, or a correct replay would halt.
 import type { Entry } from '../../../core/effects.js';
-import { type InstanceId, NEVER } from '../../../core/ids.js';
+import { type InstanceId, NEVER, type NodeId } from '../../../core/ids.js';
 import { votersOf } from '../../../core/membership.js';
+import type { LogEvidence } from '../../../state/app-machines.js';
+import type { ReadValue } from '../../../state/format/batch.js';
+import { PAXMESH, WITH_ROWS } from '../../../state/format/protocol.js';
 import type { FinalOutcome } from '../../../state/outcome.js';
 import type { MachineDigest } from '../../../state/snapshot/state-snapshots.js';
 import { digestIn, versionOf } from '../../../state/state-machine.js';
@@ -46,10 +52,11 @@ import { DIFFERENCE_VARIABLE, type Difference, describeDifference } from './diff
 interface Uses
   extends Pick<
     GroupComponents,
-    'capacity' | 'clock' | 'loop' | 'replicated' | 'self' | 'settings' | 'trace' | 'tracker'
+    'capacity' | 'clock' | 'loop' | 'replicated' | 'reports' | 'self' | 'settings' | 'trace' | 'tracker'
   > {
   /** Returns whether this node's log or state is known to be wrong. */
   readonly isCorrupt: () => boolean;
+  readonly evidence: LogEvidence | undefined;
 }
 
 const DIGEST_EVERY_INSTANCES = 64;
@@ -113,6 +120,8 @@ export class ReplayCheck {
   #stopped: Stopped | null = null;
   #difference: Difference | null = null;
   #isReplaying = false;
+  /** Whether a build with records has run a machine from this store. */
+  #hasRecords = false;
   /** A difference that a peer's state can repair, until the replay has ended. */
   #repairable: Difference | null = null;
   /** The machines that have run a command since the state was restored. */
@@ -135,6 +144,7 @@ export class ReplayCheck {
     const { replicated, tracker } = this.#group;
     this.#answers.continueFrom(base?.answers ?? {});
     this.#isReplaying = true;
+    this.#hasRecords = KINDS.some((kind) => variables.has(kind));
     this.#stopped = variableIn(variables, STOPPED_VARIABLE);
     this.#difference = variableIn(variables, DIFFERENCE_VARIABLE);
     for (const kind of KINDS) {
@@ -143,6 +153,23 @@ export class ReplayCheck {
       if (record !== null && record.instance > replicated.applied && record.instance <= tracker.formerOpen)
         this.#expected.set(kind, record);
     }
+  }
+
+  /** Called right before a value is applied. */
+  inspect(instance: InstanceId, value: ReadValue): void {
+    if (this.#isReplaying) this.#group.evidence?.inspect(instance, value);
+  }
+
+  /** Called when the stored log has been applied, before `replayed`. Returns why the group must halt, or null. */
+  compareWithLog(): string | null {
+    const { evidence, replicated, reports, tracker } = this.#group;
+    if (!this.#isReplaying || evidence === undefined || this.#wasOverruled(replicated.applied)) return null;
+    const isUpgraded = (id: NodeId) => id !== tracker.self && (reports.versionOn(id, PAXMESH) ?? 0) >= WITH_ROWS;
+    const changed = evidence
+      .changed(!this.#hasRecords && !tracker.newest.members.some(({ id }) => isUpgraded(id)))
+      .filter((name) => replicated.usedVersion(name) !== 0);
+    const refused = changed.length === 0 ? [] : this.#refusedOf(replicated.applied, changed);
+    return refused.length === 0 ? null : `${describeChange(refused)}; ${this.#adviceFor(refused)}`;
   }
 
   /** Called when the replay has ended. Returns the difference that a peer's state must repair, or null. */
@@ -169,26 +196,35 @@ export class ReplayCheck {
     if (this.#expected.size === 0 && instance !== this.#stopped?.version) return null;
     const changed = new Set(instance === this.#stopped?.version ? this.#changedSinceStop(this.#stopped) : []);
     let isCertain = changed.size > 0;
+    let isCompared = instance === this.#stopped?.version;
     for (const [kind, record] of this.#expected) {
       if (record.instance !== instance) continue;
       this.#expected.delete(kind);
       if (record.chain !== checksum) continue;
+      isCompared = true;
       for (const name of differing(record.sums, this.#sumsOf(kind))) {
         changed.add(name);
         isCertain ||= kind === 'answers' || record.isStop === true;
       }
     }
+    if (isCompared) this.#group.evidence?.confirmed();
     if (changed.size === 0 || this.#wasOverruled(instance)) return null;
-    const { allowChangedReplay = [] } = this.#group.settings;
-    const refused = [...changed].filter((name) => !allowChangedReplay.includes(name));
+    const refused = this.#refusedOf(instance, [...changed]);
     if (refused.length === 0) {
-      const advice = 'which PAXMESH_ALLOW_CHANGED_REPLAY allows; remove that setting again';
-      this.#report(instance, [...changed], `${describeChange([...changed])}, ${advice}`);
       if (instance === this.#stopped?.version) this.#group.loop.remember(STOPPED_VARIABLE, NO_RECORD);
       return null;
     }
     if (!isCertain && this.#planRepair(instance, refused)) return null;
     return `${describeChange(refused)}; ${this.#adviceFor(refused)}`;
+  }
+
+  /** Returns the machines that aren't allowed to change. If all are, it only reports the change. */
+  #refusedOf(instance: InstanceId, changed: readonly string[]): readonly string[] {
+    const { allowChangedReplay = [] } = this.#group.settings;
+    const refused = changed.filter((name) => !allowChangedReplay.includes(name));
+    const advice = 'which PAXMESH_ALLOW_CHANGED_REPLAY allows; remove that setting again';
+    if (refused.length === 0) this.#report(instance, changed, `${describeChange(changed)}, ${advice}`);
+    return refused;
   }
 
   /** Returns false if no repair is possible. It begins after the replay, because a later record might still halt the group. */

@@ -1,10 +1,11 @@
-// Knows which voters can run a command of a machine from `defineMachine`. During a deploy, only some have its machine or its type.
+// Knows which voters can run a command or a query of a machine from `defineMachine`. During a deploy, only some have its machine or its type.
 //
 // Nodes already report the versions of their machines by name (machine-reports.ts), so they report the rest as further names:
 //
 //   shop@2            has the rules of version 2
 //   shop@2:*          and those have one function for all commands
 //   shop@2:1a2b3c4d   and those have a function for the type with this checksum
+//   shop@2?*          the same for queries, and so is shop@2?1a2b3c4d
 import { crc32 } from 'node:zlib';
 import type { NodeId } from '../../../core/ids.js';
 import type { AppCluster, AppMachines, Process } from '../../../state/app-machines.js';
@@ -29,18 +30,25 @@ interface Code {
   readonly signature: string;
 }
 
+const [COMMAND, QUERY] = [':', '?'];
+
 export function reportedCode(apps: AppMachines | undefined): readonly KnownMachine[] {
-  const names = [...(apps?.code.values() ?? [])].flatMap(({ name, types }) =>
+  const names = [...(apps?.code.values() ?? [])].flatMap(({ name, types, queryTypes }) =>
     [...types].flatMap(([version, list]) => [
-      `${name}@${version}`,
-      ...(list ?? [null]).map((type) => nameOf(name, version, type)),
+      rulesName(name, version),
+      ...(list ?? [null]).map((type) => nameOf(name, version, COMMAND, type)),
+      ...(queryTypes.get(version) ?? [null]).map((type) => nameOf(name, version, QUERY, type)),
     ]),
   );
   return names.map((name) => ({ name, version: 1, isRestored: false }));
 }
 
-function nameOf(machine: string, version: number, type: string | null): string {
-  return `${machine}@${version}:${type === null ? '*' : crc32(type).toString(16)}`;
+export function rulesName(machine: string, version: number): string {
+  return `${machine}@${version}`;
+}
+
+function nameOf(machine: string, version: number, kind: string, type: string | null): string {
+  return `${rulesName(machine, version)}${kind}${type === null ? '*' : crc32(type).toString(16)}`;
 }
 
 export class AppCode implements AppCluster {
@@ -78,12 +86,21 @@ export class AppCode implements AppCluster {
 
   /** Returns the live voters that have the machine's rules, the master first. If some of them have the type, it returns only those. */
   runners(machine: string, type: string | null): readonly NodeId[] {
+    return this.#having(this.#voters(), machine, COMMAND, type);
+  }
+
+  /** Like `runners`, for a query, which this node can also answer without a vote. */
+  answerers(machine: string, type: string | null): readonly NodeId[] {
+    return this.#having([...new Set([...this.#voters(), this.self.node])], machine, QUERY, type);
+  }
+
+  #having(nodes: readonly NodeId[], machine: string, kind: string, type: string | null): readonly NodeId[] {
     const used = this.#group.replicated.features.apps?.heads.get(machine)?.version ?? 0;
-    const found = this.#voters().flatMap((id) => {
+    const found = nodes.flatMap((id) => {
       const version = used || this.#newestOn(id, machine);
       const names = this.#codeOf(id)?.names;
-      if (names?.has(`${machine}@${version}`) !== true) return [];
-      return { id, hasType: names.has(nameOf(machine, version, null)) || names.has(nameOf(machine, version, type)) };
+      if (names?.has(rulesName(machine, version)) !== true) return [];
+      return { id, hasType: [null, type].some((each) => names.has(nameOf(machine, version, kind, each))) };
     });
     const withType = found.filter(({ hasType }) => hasType);
     return (withType.length > 0 ? withType : found).map(({ id }) => id);
@@ -91,7 +108,7 @@ export class AppCode implements AppCluster {
 
   /** Returns the process that should compute a machine's next state, or null. It blocks for that, so the master comes last. */
   rewriter(machine: string, from: number, to: number): Process | null {
-    const has = (id: NodeId, version: number) => this.#codeOf(id)?.names.has(`${machine}@${version}`) === true;
+    const has = (id: NodeId, version: number) => this.#codeOf(id)?.names.has(rulesName(machine, version)) === true;
     const able = this.#voters().filter((id) => has(id, from) && has(id, to) && !this.#group.tracker.isStopping(id));
     const node = able.find((id) => id !== this.#group.master()) ?? able[0];
     return node === undefined ? null : { node, epoch: this.epochOf(node) as number };
