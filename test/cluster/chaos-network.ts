@@ -8,6 +8,8 @@ import type { Network, NodeAddress } from './network.js';
 const HELD_BYTES_MAX = 8 * 1024 * 1024;
 
 export class ChaosNetwork implements Network {
+  /** The one-way delay of all connections. It must be set before the nodes start. */
+  delayMs = 0;
   readonly #stopped = new Set<string>();
   readonly #servers: Server[] = [];
   readonly #pipes = new Set<Pipe>();
@@ -98,6 +100,15 @@ class Pipe {
   }
 
   take(bytes: Buffer): void {
+    this.#delayed(() => this.#add(bytes));
+  }
+
+  #delayed(step: () => void): void {
+    if (this.#network.delayMs === 0) step();
+    else setTimeout(step, this.#network.delayMs);
+  }
+
+  #add(bytes: Buffer): void {
     this.#held.push(bytes);
     this.#heldBytes += bytes.length;
     this.flow();
@@ -105,8 +116,10 @@ class Pipe {
   }
 
   end(): void {
-    this.#ended = true;
-    this.flow();
+    this.#delayed(() => {
+      this.#ended = true;
+      this.flow();
+    });
   }
 
   flow(): void {

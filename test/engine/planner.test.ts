@@ -30,7 +30,7 @@ class Plan {
     const main = { gid: 'g', version: 0, members };
     const isLive = (id: string) => presenceOf(id) === 'up';
     const isGone = (id: string) => presenceOf(id) === 'lost';
-    return new Planner(this.groups, { main, presenceOf, isLive, isGone, lackOf: () => null });
+    return new Planner(this.groups, { main, presenceOf, isLive, isGone, lackOf: () => null, lackOfAll: () => null });
   }
 
   #move(group: PlacedGroup, places: readonly Assignment[]): void {

@@ -91,6 +91,7 @@ export class Placements {
     const ids = typeof voters === 'number' ? this.#chooseByCount(voters, machines, old) : [...new Set(voters)];
     if (ids.length === 0) throw new PaxmeshError('invalid-request', 'a group needs at least one member');
     for (const id of ids) this.#requireMachines(id, machines);
+    this.#requireCode(ids, machines);
     const down = ids.filter((id) => !isLive(id));
     if (2 * down.length < ids.length) return ids;
     const detail = `the group would have no majority, because this node cannot reach ${down.join(', ')}; start them, or choose others`;
@@ -104,12 +105,13 @@ export class Placements {
     const all = planner.candidates(machines, ['up', 'away', 'stopping']);
     // A new group hasn't used any machine yet, but will probably use those of this node's app. So servers that have them come
     // first, then any that are up, and then those that are expected back.
-    const withOwnMachines = planner.candidates(this.#main.reports.own.map(({ name }) => ({ name, version: 1 })));
+    const { reports } = this.#main;
+    const hasOwnMachines = (id: NodeId) => reports.own.every(({ name }) => (reports.versionOn(id, name) ?? 0) > 0);
     let ids: readonly NodeId[] = idsOf(old, 'voter')
       .filter((id) => all.includes(id))
       .slice(0, count);
-    for (const tier of [up.filter((id) => withOwnMachines.includes(id)), up, all]) ids = planner.fill(ids, count, tier);
-    if (ids.length === count) return ids;
+    for (const tier of [up.filter(hasOwnMachines), up, all]) ids = planner.fill(ids, count, tier);
+    if (ids.length === count) return planner.withCode(ids, machines);
     const detail = `only ${ids.length} of the servers can host the group, not ${count}; add servers, or ask for fewer members`;
     throw new PaxmeshError('invalid-request', detail);
   }
@@ -119,6 +121,14 @@ export class Placements {
     const lack = this.#servers.lackOf(id, machines);
     if (lack === null) return;
     const detail = `the group uses version ${lack.version} of the machine ${lack.name}, which ${id} does not have; deploy it there first`;
+    throw new PaxmeshError('unknown-machine', detail);
+  }
+
+  /** Throws unknown-machine if none of the voters could run a machine in rows. */
+  #requireCode(voters: readonly NodeId[], machines: readonly MachineVersion[]): void {
+    const lack = this.#servers.lackOfAll(voters, machines);
+    if (lack === null) return;
+    const detail = `the group uses version ${lack.version} of the machine ${lack.name}, which none of ${voters.join(', ')} has; deploy it there first`;
     throw new PaxmeshError('unknown-machine', detail);
   }
 
@@ -181,7 +191,7 @@ export class Placements {
    * yet. Without such machines, the result is the very array from `main`.
    */
   #machinesOf({ id, machines }: AddedGroup): readonly MachineVersion[] {
-    const used = this.#node.groups.get(id)?.replicated.metadata.versions ?? [];
+    const used = this.#node.groups.get(id)?.replicated.usedVersions ?? [];
     const isListed = (name: string, version: number) => machines.some((m) => m.name === name && m.version >= version);
     const newer = [...used].filter((each) => !isListed(...each)).map(([name, version]) => ({ name, version }));
     return newer.length === 0 ? machines : [...machines, ...newer];
@@ -237,6 +247,10 @@ export class Placements {
     const places = [...present.filter(({ id }) => !changed.includes(id)), ...added];
     const { length: voters } = idsOf(places, 'voter');
     const hasSameVoters = isPlaced(group) && idsOf(places, 'voter').join() === idsOf(group.places, 'voter').join();
+    // A group that lacks the code already may take any step, because that can be one towards a server that has it.
+    const machines = this.#machinesOf(group);
+    if (this.#servers.lackOfAll(idsOf(present, 'voter'), machines) === null)
+      this.#requireCode(idsOf(places, 'voter'), machines);
     return hasSameVoters ? { places } : { places, voters, isNamed: true };
   }
 
@@ -379,8 +393,8 @@ export class Placements {
 
   get #servers(): Servers {
     const { clock, goneMs } = this.#node;
-    const { reports, tracker } = this.#main;
-    return serversOf({ clock, reports, settings: { goneMs }, tracker });
+    const { replicated, reports, tracker } = this.#main;
+    return serversOf({ clock, replicated, reports, settings: { goneMs }, tracker });
   }
 
   get #placed(): readonly PlacedGroup[] {

@@ -39,8 +39,13 @@ export interface Servers {
   isLive(id: NodeId): boolean;
   /** Whether the server has been away for half a minute. */
   isGone(id: NodeId): boolean;
-  /** Returns one of `machines` that the server's app lacks or only has in an older version, or null if it has them all. */
+  /** Returns one of `machines` that every host must run, and that the server lacks or only has in an older version, or null. */
   lackOf(id: NodeId, machines: readonly MachineVersion[]): MachineVersion | null;
+  /**
+   * Returns a machine in rows that none of these voters can run, although another server that is up can, or null. One voter with its
+   * code is enough, and a machine that the app has dropped needs none, so no deploy has to wait for this.
+   */
+  lackOfAll(voters: readonly NodeId[], machines: readonly MachineVersion[]): MachineVersion | null;
 }
 
 /**
@@ -103,6 +108,25 @@ export class Planner {
     return [...kept, ...(usesCopyset ? fromCopyset : leastLoaded)];
   }
 
+  /**
+   * Returns the voters, with one of them replaced if that gives the group the code of all its machines in rows. Those in `kept` aren't
+   * replaced.
+   */
+  withCode(
+    voters: readonly NodeId[],
+    machines: readonly MachineVersion[],
+    kept: readonly NodeId[] = [],
+  ): readonly NodeId[] {
+    const { lackOfAll } = this.#servers;
+    if (lackOfAll(voters, machines) === null) return voters;
+    for (const replaced of voters.filter((id) => !kept.includes(id)).reverse()) {
+      const others = voters.filter((id) => id !== replaced);
+      const able = this.candidates(machines).filter((id) => lackOfAll([...others, id], machines) === null);
+      if (able.length > 0) return this.fill(others, voters.length, able);
+    }
+    return voters;
+  }
+
   /** Whether enough of its servers are connected for the group to change its members. */
   #canMove({ places, movesFrom }: PlacedGroup): boolean {
     const voters = idsOf(places, 'voter');
@@ -144,9 +168,8 @@ export class Planner {
     // Standbys come first. They already have the data, so they also replace `stopped` voters, which might still return.
     const withStandbys = this.fill(staying('stopped', 'lost'), count, standbys);
     // Any other server would need a full copy, so it only gets the slots that are left after the voters that aren't `lost`.
-    const next = new Set(
-      this.fill([...new Set([...withStandbys, ...staying('lost')])].slice(0, count), count, candidates),
-    );
+    const filled = this.fill([...new Set([...withStandbys, ...staying('lost')])].slice(0, count), count, candidates);
+    const next = new Set(this.withCode(filled, machines, voters));
     // If there are too few candidates, former voters keep their slots if they're still in the cluster, connected ones first.
     const members = voters.filter((id) => memberOf(main, id) !== undefined);
     for (const id of [...members.filter(isLive), ...members]) if (next.size < count) next.add(id);
@@ -160,15 +183,20 @@ export class Planner {
   }
 
   /**
-   * Returns one move from busy servers to idle ones, or null if the load is about even. Never moves a group whose servers an
-   * operator has named.
+   * Returns one move to a server with code that a group lacks, or else from busy servers to idle ones, or null if the load is about
+   * even. Never moves a group whose servers an operator has named.
    */
   planRebalance(): { readonly group: PlacedGroup; readonly places: readonly Assignment[] } | null {
     const loadOf = ({ places, voters }: PlacedGroup) => this.#loadOf(idsOf(places, 'voter')) / voters;
     const movable = this.#groups.filter(({ isNamed }) => !isNamed);
+    for (const group of movable) {
+      const voters = idsOf(group.places, 'voter');
+      const next = this.withCode(voters, group.machines);
+      if (next !== voters) return { group, places: withVoters(group.places, next) };
+    }
     for (const group of movable.sort((a, b) => loadOf(b) - loadOf(a))) {
       const voters = idsOf(group.places, 'voter');
-      const next = this.fill([], voters.length, this.candidates(group.machines));
+      const next = this.withCode(this.fill([], voters.length, this.candidates(group.machines)), group.machines);
       const from = voters.filter((id) => !next.includes(id));
       const to = next.filter((id) => !voters.includes(id));
       if (to.length === from.length && this.#loadOf(to) + to.length < LOAD_RATIO * this.#loadOf(from))

@@ -195,7 +195,7 @@ export function reconcileMembers(
       compared = [current, wanted, wanted.gid === null ? [] : changesTowards(wanted, current)];
     return compared[2];
   };
-  /** Whether the change brings in a node whose app could not apply the log. */
+  /** Whether the change brings in a node whose app could not apply the log. Any node can apply the rows of a machine. */
   const lacksMachine = (change: MembershipChange): boolean => {
     if (change.op !== 'add' && change.op !== 'promote') return false;
     const used = [...group.replicated.metadata.versions];
