@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { NodeId } from '../../src/core/ids.js';
 import { REPORT_COUNTS_MS, VERSION_PAUSE_MS } from '../../src/engine/limits.js';
 import { planRecovery } from '../../src/engine/offline/recover-group.js';
+import { PROTOCOLS } from '../../src/state/format/protocol.js';
 import { Halt } from '../../src/state/state-machine.js';
 import { Cluster, type ClusterOptions, KEEP_INSTANCES, LEASE_MS } from '../sim/cluster.js';
 
@@ -149,13 +150,18 @@ test('an old node stops at a checkpoint from after the switch', async () => {
 });
 
 test('an old release neither starts nor recovers a store that has switched', async () => {
-  const { cluster, restart } = await servers({ a: 2, b: 2, c: 2 });
+  // A recovery always has the protocols of these sources.
+  const [own, next] = [PROTOCOLS.newest, PROTOCOLS.newest + 1];
+  const tooOld = new RegExp(
+    `switched to protocol ${next}, and this version of paxmesh only knows protocol ${own}; upgrade`,
+  );
+  const { cluster, restart } = await servers({ a: next, b: next, c: next });
   await cluster.run(2000);
-  await assert.rejects(restart('c', 1), TOO_OLD);
+  await assert.rejects(restart('c', own), tooOld);
   cluster.kill('a');
   const store = cluster.storeOf('a');
   const { identity: storeId } = await store.open();
-  await assert.rejects(planRecovery(store, 'main', { self: 'a', storeId, url: null, newGid: 'new', atMs: 0 }), TOO_OLD);
+  await assert.rejects(planRecovery(store, 'main', { self: 'a', storeId, url: null, newGid: 'new', atMs: 0 }), tooOld);
 });
 
 test('a release refuses a store that has not switched to the one before it', async () => {
