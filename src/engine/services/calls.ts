@@ -23,7 +23,8 @@
 // 3. A writer is only a fixed window ahead of its reader. Otherwise a slow download of a backup would pile up in memory.
 import { deserialize, serialize } from 'node:v8';
 import type { Millis, NodeId } from '../../core/ids.js';
-import { type ErrorCode, type ErrorExtras, PaxmeshError } from '../errors.js';
+import { PaxmeshError } from '../errors.js';
+import { errorOf, type Failure, failureOf } from '../failures.js';
 import type { Clock, Transport } from '../ports.js';
 import { type Tunnel, Tunnels } from './tunnels.js';
 
@@ -33,9 +34,6 @@ interface Call {
   readonly service: string;
   readonly args: unknown;
 }
-
-/** An error in a form that keeps its code when it's copied. */
-export type Failure = { readonly problem: readonly [ErrorCode, string, ErrorExtras] } | { readonly error: unknown };
 
 type Answer = { readonly result: unknown } | Failure;
 
@@ -138,17 +136,6 @@ export async function readResult<Result>(tunnel: Tunnel, from: NodeId, mayWrite:
   if (reply === null) throw connectionLost(from, mayWrite);
   if ('result' in reply) return reply.result as Result;
   throw errorOf(reply);
-}
-
-export function failureOf(error: unknown): Failure {
-  if (!(error instanceof PaxmeshError)) return { error };
-  const { code, message, outcome, status, extensions: details, isDecided, replayed, retryAfterMs } = error;
-  const extras = { outcome, status, details, isDecided, replayed, ...(retryAfterMs !== null && { retryAfterMs }) };
-  return { problem: [code, message, extras] };
-}
-
-export function errorOf(failure: Failure): unknown {
-  return 'problem' in failure ? new PaxmeshError(...failure.problem) : failure.error;
 }
 
 function packError(error: unknown): Buffer {

@@ -5,8 +5,8 @@
 import type { InstanceId, Millis, NodeId } from '../../../core/ids.js';
 import type { ReplicatedState } from '../../../state/replicated-state.js';
 import { PaxmeshError } from '../../errors.js';
-import type { Clock } from '../../ports.js';
-import { type Calls, errorOf, type Failure, failureOf } from '../../services/calls.js';
+import { errorOf, type Failure, failureOf } from '../../failures.js';
+import type { Clock, PeerCalls } from '../../ports.js';
 import type { ReadAnswer, ReadMode } from '../../views.js';
 import type { AppCode } from '../peers/app-code.js';
 
@@ -36,7 +36,7 @@ interface LocalQueries {
 
 /** What this component uses. */
 interface Uses {
-  readonly calls: Pick<Calls, 'call'> | undefined;
+  readonly calls: PeerCalls | undefined;
   readonly clock: Clock;
   readonly code: AppCode;
   readonly name: string;
@@ -44,7 +44,7 @@ interface Uses {
 }
 
 /** `find` returns the queries of a group if this node has it. */
-export function serveQueries(calls: Calls, find: (group: string) => LocalQueries | undefined): void {
+export function serveQueries(calls: PeerCalls, find: (group: string) => LocalQueries | undefined): void {
   calls.serve<Request>(SERVICE, async ({ group, queries, ...options }): Promise<ReadAnswer<readonly Answer[]>> => {
     const local = find(group);
     if (local === undefined) throw new PaxmeshError('catching-up', `the group ${group} is moving to other nodes`);
@@ -96,7 +96,7 @@ export class RemoteQueries {
       timeoutMs,
     };
     try {
-      const { answer, ...rest } = await (calls as Calls).call<ReadAnswer<readonly Answer[]>>(
+      const { answer, ...rest } = await (calls as PeerCalls).call<ReadAnswer<readonly Answer[]>>(
         node,
         SERVICE,
         request,
