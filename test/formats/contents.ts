@@ -9,6 +9,7 @@ export const YEARS_MS = 3650 * DAY_MS;
 const TEXT = { 'content-type': 'text/plain' };
 const BYTES = { 'content-type': 'application/octet-stream' };
 const MACHINES = ['notes', 'ledger', 'profiles', 'alarms', 'seats', 'tables', 'counter', 'tape'];
+const SINCE_ROWS = ['members', 'shapes', 'flaky', 'stuck'];
 
 type Headers = Readonly<Record<string, string>>;
 /** The fields of answers that are needed for further requests. */
@@ -21,8 +22,7 @@ interface Answer {
   readonly version: number;
   readonly cursor: string;
   readonly token: string;
-  readonly store: { readonly available: boolean };
-  readonly machineActivity: Readonly<Record<string, { readonly pendingEvents: number }>>;
+  readonly machineActivity: Readonly<Record<string, { readonly failures: number }>>;
   readonly items: readonly { readonly name: string }[];
   readonly groups: readonly { readonly group: string }[];
 }
@@ -84,7 +84,8 @@ export class SampleWriter {
       parts.push(`instances?from=${firstKept}&limit=${end + 1 - firstKept}`);
       for (const name of await namesIn('streams')) parts.push(`streams/${name}`, `streams/${name}?from=-3`);
       for (const name of await namesIn('consumers')) parts.push(`batches/${name}`);
-      for (const name of MACHINES) parts.push(`machines/${name}?query=${encodeURIComponent('{"type":"all"}')}`);
+      for (const name of [...MACHINES, ...(this.isUnnumbered ? [] : SINCE_ROWS)])
+        parts.push(`machines/${name}?query=${encodeURIComponent('{"type":"all"}')}`);
       paths.push(...parts.map((part) => `${base}/${part}`));
     }
     for (const { headers } of this.#repeatable)
@@ -97,7 +98,12 @@ export class SampleWriter {
     const requests = await this.allReads(ends);
     const reads = await sendAll(this.url, requests);
     const effects = requests.filter(({ line }) => /main\/(?:kv|streams|machines)/.test(line));
-    const writes = await sendAll(this.url, [...this.#repeatable, ...CONTINUATION, ...effects]);
+    const writes = await sendAll(this.url, [
+      ...this.#repeatable,
+      ...CONTINUATION,
+      ...(this.isUnnumbered ? [] : CONTINUATION_OF_ROWS),
+      ...effects,
+    ]);
     return { writtenAtMs, ends, reads, writes };
   }
 }
@@ -121,6 +127,12 @@ const CONTINUATION: readonly Request[] = [
     counter: { add: 1 },
   }).map(([machine, body]) => ({ line: `POST ${G}/proposals`, body, headers: { 'paxmesh-machine': machine } })),
 ];
+
+/** These change an object that is in several places. */
+const CONTINUATION_OF_ROWS: readonly Request[] = Object.entries({
+  members: { type: 'visit' },
+  shapes: { type: 'edit', round: 'opened' },
+}).map(([machine, body]) => ({ line: `POST ${G}/proposals`, body, headers: { 'paxmesh-machine': machine } }));
 
 /** Writes some of everything. It's called before and after the checkpoint, so that both the snapshot and the log have all kinds. */
 export async function fill(writer: SampleWriter, round: 'early' | 'late'): Promise<void> {
@@ -244,10 +256,23 @@ async function fillMachines(writer: SampleWriter, round: string): Promise<void> 
   await writer.untilRung(`${round}-fired`);
   if (writer.isUnnumbered) return;
   await alarm('set', 'date', { when: '2200-01-01', stream: 'rung' });
-  await alarm('set', 'failing', { when: 0, fires: 'crash' });
-  await writer.untilRung(`${round}-failing crashed`);
   await alarm('set', 'past', { when: '2000-01-01' });
   await writer.untilRung(`${round}-past`);
+  await fillRows(writer, round);
+}
+
+async function fillRows(writer: SampleWriter, round: string): Promise<void> {
+  for (const type of ['fill', 'edit']) await writer.command('shapes', { type, round });
+  await writer.command('members', { type: 'visit' });
+  // Each retry of a failed timer is announced first.
+  const failures = async () => (await writer.call(`GET ${G}`)).machineActivity['flaky']?.failures ?? 0;
+  const before = await failures();
+  await writer.command('flaky', { type: 'set', name: round });
+  await eventually('the timer has failed twice', async () => (await failures()) >= before + 2);
+  if (round === 'late') return;
+  const headers = { 'paxmesh-machine': 'stuck', 'paxmesh-machine-version': '2' };
+  const { status } = await send(writer.url, { line: `POST ${G}/proposals`, body: 'never', headers });
+  assert.ok(status >= 400, 'the migration has failed');
 }
 
 async function fillConsumers(writer: SampleWriter, round: string): Promise<void> {

@@ -7,12 +7,17 @@ import { defineMachine, reject } from 'paxmesh';
 function shown(value) {
   if (typeof value === 'bigint') return { bigint: String(value) };
   if (value === undefined) return { undefined: true };
+  if (Object.is(value, -0)) return { number: '-0' };
+  if (typeof value === 'number' && !Number.isFinite(value)) return { number: String(value) };
   if (value instanceof Date) return { Date: value.toISOString() };
   if (value instanceof Map || value instanceof Set) return { [value.constructor.name]: [...value].map(shown) };
   if (value instanceof Uint8Array) return { [value.constructor.name]: [...value] };
+  if (Array.isArray(value) && Object.keys(value).length < value.length)
+    return { sparse: shown({ ...value }), length: value.length };
   if (Array.isArray(value)) return value.map(shown);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, shown(each)]));
+  const members = Object.fromEntries(Object.entries(value).map(([name, each]) => [name, shown(each)]));
+  return Object.getPrototypeOf(value) === null ? { dictionary: members } : members;
 }
 
 /** `apply` is one function, and the state is an array. */
@@ -127,6 +132,90 @@ function upgraded(name) {
 
 /** One switches to version 2 before the checkpoint, and the other after it. */
 export const [seats, tables] = [upgraded('seats'), upgraded('tables')];
+
+/** Its commands run in protocol 1, so its rows come from the conversion. */
+export const members = defineMachine({
+  name: 'members',
+  initial: () => ({ byName: new Map(), newest: null }),
+  apply: {
+    join(state, { name, expiresInMs }, { setTimer }) {
+      state.newest = { name, since: new Date('2020-02-02'), visits: 0 };
+      state.byName.set(name, state.newest);
+      setTimer(name, expiresInMs, { type: 'leave', name });
+    },
+    visit: ({ newest }) => ++newest.visits,
+    leave: ({ byName }, { name }) => byName.delete(name),
+  },
+  query: (state) => shown(state),
+});
+
+/** Has every form in which rows store a value. */
+export const shapes = defineMachine({
+  name: 'shapes',
+  initial: () => ({ values: new Map(), tags: new Set(), cleared: new Map(), queue: [], essay: '', owner: null }),
+  apply: {
+    fill(state, { round }) {
+      const sparse = [round];
+      sparse[3] = undefined;
+      state.owner = { round, visits: 0 };
+      state.values.set(round, {
+        numbers: [Number.NaN, -0, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, -(2n ** 70n)],
+        bytes: [Buffer.from(round), Uint8Array.of(0, 255)],
+        nested: new Map([[new Date(0), new Set([undefined])]]),
+        price: { $: 'Set', v: 5 },
+        dictionary: Object.assign(Object.create(null), { round }),
+        sparse,
+        owner: state.owner,
+      });
+      for (const key of [round.length, BigInt(round.length), state.owner, null, true]) state.values.set(key, round);
+      state.tags.add(round).add(state.owner).add('moved');
+      for (const key of ['one', 'two']) state.cleared.set(`${round} ${key}`, 1);
+      state.queue = Array.from({ length: 200 }, (_, number) => ({ round, number }));
+      state.essay = `${round} ${'Grüße 🙂 '.repeat(200)}`;
+    },
+    /** The log gets patches of the queue and the essay. */
+    edit(state, { round }) {
+      state.queue.shift();
+      state.queue[100].round = 'edited';
+      state.queue.push({ round });
+      state.essay = `${state.essay.slice(0, 500).toWellFormed()}${round}${state.essay.slice(500).toWellFormed()}`;
+      state.cleared.clear();
+      state.cleared.set(round, 'after the clear');
+      state.tags.delete('moved');
+      state.tags.add(`after ${round}`).add('moved');
+      return ++state.owner.visits;
+    },
+  },
+  query: (state) => shown(state),
+});
+
+/** Its timers fail until the year 2200. */
+export const flaky = defineMachine({
+  name: 'flaky',
+  initial: () => new Set(),
+  apply: {
+    set: (_done, { name }, { setTimer }) => setTimer(name, 0, { type: 'attempt', name }),
+    attempt(done, { name }, { wallMs }) {
+      if (wallMs < Date.parse('2200-01-01')) throw new Error('a bug in the app');
+      done.add(name);
+    },
+  },
+  query: (done) => [...done].sort(),
+});
+
+const stuckRules = { name: 'stuck', initial: () => [], apply: (all, note) => all.push(note), query: (all) => all };
+
+/** Its migration fails, so it stays in version 1. */
+export const stuck = defineMachine({
+  ...stuckRules,
+  version: 2,
+  upgrade: {
+    from: defineMachine(stuckRules),
+    migrate() {
+      throw new Error('a bug in the migration');
+    },
+  },
+});
 
 /** A low-level machine with a binary snapshot, a digest and a timer. */
 class Counter {

@@ -4,13 +4,12 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { fail, parseOptions, print } from '../../scripts/program.js';
-import { eventually, pause } from '../cluster/node-process.js';
 import { RedisServer } from '../redis-server.js';
 import { type Answers, assertReads, sendAll } from './answers.js';
 import { build, ROOT } from './builds.js';
-import { fill, fillArchive, G, SampleWriter } from './contents.js';
+import { fill, fillArchive, G, SampleWriter, YEARS_MS } from './contents.js';
 import { FUTURE_MS, startRestored, untilSettled } from './sample-nodes.js';
-import { addSample, hasSample } from './samples.js';
+import { addSample, hasSample, unpackBuild } from './samples.js';
 import {
   commandOf,
   MACHINES,
@@ -29,8 +28,6 @@ Writes the sample test/formats/NAME, which needs redis-server. NAME is protocol-
 
   --build  the built checkout whose nodes write it (default: this one)`;
 
-type SetFull = (isFull: boolean) => Promise<void>;
-
 const [name = '--help', ...args] = process.argv.slice(2);
 const options = parseOptions(USAGE, { build: { type: 'string', default: ROOT } }, name === '--help' ? [name] : args);
 if (hasSample(name)) fail(`the sample ${name} exists, and samples never change; add one with another topic`);
@@ -42,87 +39,68 @@ if (!new RegExp(`^${prefix}(?:-[a-z0-9.-]+)?$`).test(name))
 
 const command = commandOf(checkout);
 const directory = await mkdtemp(join(tmpdir(), 'paxmesh-sample-'));
-const [sample, fullFlag] = [join(directory, 'sample'), join(directory, 'full')];
-/** Makes a node see a nearly full disk while the file `fullFlag` exists. */
-const FULL_DISK = `import fs from 'node:fs';
-  import { syncBuiltinESMExports } from 'node:module';
-  const { statfs } = fs.promises;
-  fs.promises.statfs = async (path) =>
-    fs.existsSync(${JSON.stringify(fullFlag)}) ? { bsize: 4096, blocks: 16384, bavail: 960 } : statfs(path);
-  syncBuiltinESMExports();`;
+const sample = join(directory, 'sample');
+const oldCommand = await unpackBuild('protocol-1', directory);
 
 const dyingMachines = join(directory, 'dying.mjs');
 await writeFile(
   dyingMachines,
   `export * from '${pathToFileURL(MACHINES)}';
-  import { alarms } from '${pathToFileURL(MACHINES)}';
-  const { ring } = alarms.apply;
-  alarms.apply.ring = (...args) => (args[1].name === 'waits-in-log' ? process.kill(process.pid, 'SIGKILL') : ring(...args));`,
+  import { flaky } from '${pathToFileURL(MACHINES)}';
+  const { attempt } = flaky.apply;
+  let count = 0;
+  flaky.apply.attempt = (...args) => (args[1].name === 'dies' && count++ > 0 ? process.kill(process.pid, 'SIGKILL') : attempt(...args));`,
 );
 
-await writePart('files', 3, {}, (isFull) => (isFull ? writeFile(fullFlag, '') : rm(fullFlag)));
+await writePart('files', 3, {});
 const redis = await RedisServer.start();
-await writePart('redis', 1, { PAXMESH_STORE: redis.url }, async (isFull) => {
-  const used = Number(/used_memory:(\d+)/.exec(String(await redis.call('INFO', 'memory')))?.[1]);
-  await redis.call('CONFIG', 'SET', 'maxmemory', String(isFull ? Math.floor(used * 1.05) : 0));
-}).finally(() => redis.stop());
+await writePart('redis', 1, { PAXMESH_STORE: redis.url }).finally(() => redis.stop());
 await saveCode(await build({}, checkout), sample);
 await addSample(name, sample);
 await rm(directory, { recursive: true });
 print(`wrote test/formats/${name}`);
 
 /**
- * Events normally leave the outbox with the next instance. To catch some in the checkpoint and the backup, the store is made
- * full, and for those at the end of the log, the node dies while it applies their command.
+ * The cluster begins in protocol 1, so that it has a converted machine. At the end, a node dies in a timer, so that the stores have
+ * its announcement.
  */
-async function writePart(part: string, nodes: number, env: Record<string, string>, setFull: SetFull): Promise<void> {
+async function writePart(part: string, nodes: number, env: Record<string, string>): Promise<void> {
   const folder = join(sample, part);
-  const program = ['--import', `data:text/javascript,${encodeURIComponent(FULL_DISK)}`, command, 'serve'];
-  const cluster = await startFirstVersions(nodes, program, env);
+  const cluster = await startFirstVersions(nodes, [oldCommand, 'serve'], env);
   const writer = new SampleWriter(cluster.node('a').url);
   const checkpoint = async (group = 'main'): Promise<void> => {
     for (const url of cluster.urls) await new SampleWriter(url).call(`POST /v1/groups/${group}/checkpoints`);
   };
-  const addSpace = async (): Promise<void> => {
-    await setFull(false);
-    for (const url of cluster.urls)
-      await eventually('a node has space', async () => (await new SampleWriter(url).call(`GET ${G}`)).store.available);
-    // The nodes also have to tell each other.
-    await pause(3000);
+  const upgrade = async (): Promise<void> => {
+    await Promise.all(cluster.nodes.map((node) => node.stop()));
+    for (const node of cluster.nodes) node.program = [command, 'serve'];
+    cluster.startAll();
+    await cluster.untilReady();
     await untilSettled(writer.url);
   };
-  const mustHaveEvents = async (): Promise<void> => {
-    const { machineActivity } = await writer.call(`GET ${G}`);
-    if (!machineActivity['alarms']?.pendingEvents) fail('the events were appended too soon; try again');
-  };
 
-  // This comes first, because a node keeps its log while an upgrade can be rolled back.
+  for (const name of ['ada', 'bob']) await writer.command('members', { type: 'join', name, expiresInMs: YEARS_MS });
+  await upgrade();
+  // This comes early, because a node keeps its log while a new version of a machine can be rolled back.
   await fillArchive(writer, checkpoint);
+  await writer.command('stuck', 'in version 1');
   await upgradeMachines(cluster, dyingMachines);
   await fill(writer, 'early');
-  await writer.command('alarms', { type: 'set', name: 'waits-in-checkpoint', when: 8000, stream: 'rung' });
-  await setFull(true);
-  await writer.untilRung('waits-in-checkpoint');
   for (const group of ['main', 'early']) await checkpoint(group);
-  await mustHaveEvents();
-  await addSpace();
 
   await fill(writer, 'late');
   await writer.call(`DELETE ${G}/streams/moved/shortened?before=3`);
   const [ends, writtenAtMs] = [await writer.ends(), Date.now()];
   const live = { ends, writtenAtMs, reads: await sendAll(writer.url, await writer.allReads(ends)), writes: [] };
-  await writer.command('alarms', { type: 'ring', name: 'waits-in-log', stream: 'rung' }).catch(() => undefined);
+  await writer.command('flaky', { type: 'set', name: 'dies' });
+  await Promise.race(cluster.nodes.map((node) => node.untilExit()));
   await saveStores(cluster, folder);
 
-  await setFull(true);
   await startWith(cluster, MACHINES);
-  await writer.untilRung('waits-in-log');
   const backup = part === 'files' ? await saveBackup(cluster, command, folder) : null;
-  await mustHaveEvents();
-  await addSpace();
   // The recorded answers are those after a restart, so make sure that the writer itself has lost nothing.
-  await assertReads(writer.url, live, { except: /alarms|rung|main\/streams / });
-  const answers = await writer.record({ ...ends, main: (ends['main'] ?? 0) + 1 }, writtenAtMs);
+  await assertReads(writer.url, live, { except: /groups(?:\/main)? / });
+  const answers = await writer.record(ends, writtenAtMs);
   await saveAnswers(answers, folder);
   await cluster.killAll();
   if (backup !== null) await saveAnswers(await futureOf(answers, backup), folder, 'future');
