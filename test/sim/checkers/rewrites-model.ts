@@ -67,9 +67,9 @@ export class RewritesModel {
     if (runner !== undefined) this.onProgress(runner);
   }
 
-  /** Only the changed heads say which rewrites the engine has given up on. */
+  /** Only the changed heads say which rewrites the engine has given up on. Dropped tables can come between two heads. */
   #expire([changes]: ExecutionResult): void {
-    const heads: readonly unknown[] = changes.find(([kind]) => kind === 'machine') ?? [];
+    const heads: readonly unknown[] = changes.filter(([kind]) => kind === 'machine').flat();
     for (const machine of this.#running.keys()) {
       if (!heads.includes(machine)) continue;
       this.counts['abandoned rewrites']++;
