@@ -105,7 +105,8 @@ export function withAppliedVote(stored: StoredGroup): StoredGroup {
     const record = variableIn<Recorded>(variables, kind);
     return record?.instance === last.instance && record.chain === last.checksum;
   });
-  // If another value had won that instance, it would have replaced the vote before `stopped` was written.
+  // If another value had won that instance, it would have replaced the vote before `stopped` was written. A recovery that cuts
+  // the log also lowers that variable, so it never names an instance that this node has voted on again.
   const isApplied = isRecorded || variableIn<Stopped>(variables, STOPPED_VARIABLE)?.version === last.instance;
   return isApplied ? { ...stored, last: { ...last, chosen: true } } : stored;
 }
