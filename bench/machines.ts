@@ -161,7 +161,7 @@ async function stalls(): Promise<string[][]> {
   await measure('checkpoint', () => call(leader, 'groups/main/checkpoints'));
   await measure('backup', async () => (await call(leader, 'backup', 'GET')).arrayBuffer());
   // The follower misses instances that the others then trim, so it needs their checkpoint.
-  await call(leader, 'groups/main/retention', 'PATCH', { keepInstances: 300 });
+  await call(leader, 'groups/main/retention', 'PATCH', { keepInstances: 300, keepDays: 0 });
   children[follower]?.kill('SIGSTOP');
   await pause(15_000);
   for (let write = 0; write < 1000; write++) await paxmesh.propose(write);
