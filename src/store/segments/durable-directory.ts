@@ -33,6 +33,8 @@ export async function makeDurableDirectory(directory: string, within?: string): 
 
 /** Resolves when names that were created or removed in this directory survive a loss of power. */
 export async function syncDirectory(directory: string): Promise<void> {
+  // Windows refuses to sync a directory.
+  if (process.platform === 'win32') return;
   const handle = await open(directory, 'r');
   try {
     await sync(handle.fd);
