@@ -1,4 +1,5 @@
 // What the client does in Node.js, where it sends its requests with node:http.
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
@@ -8,6 +9,7 @@ import { exchange } from '../../packages/client/src/exchange.js';
 import { httpFetch } from '../../packages/client/src/http-fetch.js';
 import { Paxmesh } from '../../packages/client/src/index.js';
 import { clock } from '../../packages/client/src/platform.js';
+import { until } from '../until.js';
 
 async function urlOf(context: TestContext, server: Server): Promise<string> {
   const sockets = new Set<Socket>();
@@ -106,4 +108,17 @@ test('a server that answers a large request early and resets the connection does
   const answer = await httpFetch()?.(`http://${await urlOf(t, server)}`, { method: 'POST', body });
   assert.deepEqual([answer?.status, await answer?.text()], [413, 'no']);
   await new Promise(setImmediate);
+});
+
+test('the client closes an idle connection before the server does, but not one that waits for its answer', async (t) => {
+  const delaysMs = [0, 1500];
+  const server = createServer({ keepAliveTimeout: 0 }, (_request, response) => {
+    const answer = () => response.writeHead(200, { ...JSON_TYPE, 'keep-alive': 'timeout=2' }).end('17');
+    setTimeout(answer, delaysMs.shift());
+  });
+  const sockets: Socket[] = [];
+  server.on('connection', (socket) => sockets.push(socket));
+  const paxmesh = new Paxmesh({ urls: `http://${await urlOf(t, server)}` });
+  assert.deepEqual([await paxmesh.kv.get('key'), await paxmesh.kv.get('key'), sockets.length], [17, 17, 1]);
+  await until('the client has closed its connections', () => sockets.every(({ destroyed }) => destroyed));
 });

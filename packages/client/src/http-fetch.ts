@@ -30,7 +30,7 @@ interface Outgoing {
 }
 
 interface Http {
-  readonly Agent: new (options: { readonly keepAlive: boolean }) => object;
+  readonly Agent: new (options: { readonly keepAlive: boolean; readonly timeout: number }) => object;
   request(url: string, options: object, answered: (answer: Incoming) => void): Outgoing;
 }
 
@@ -38,6 +38,12 @@ interface Protocol {
   readonly http: Http;
   readonly agent: object;
 }
+
+/**
+ * Idle connections are closed after this time, or shortly before the timeout that the server has announced, which Node.js only heeds
+ * with this option. A write that is sent just as the server closes the connection would have an unknown outcome.
+ */
+const IDLE_MS = 30_000;
 
 /** All clients of a process share their connections. */
 const protocols = new Map<string, Protocol>();
@@ -47,7 +53,7 @@ function protocolOf(url: string): Protocol {
   const known = protocols.get(name);
   if (known !== undefined) return known;
   const http = builtinModule<Http>(name) as Http;
-  const protocol = { http, agent: new http.Agent({ keepAlive: true }) };
+  const protocol = { http, agent: new http.Agent({ keepAlive: true, timeout: IDLE_MS }) };
   protocols.set(name, protocol);
   return protocol;
 }
