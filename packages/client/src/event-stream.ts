@@ -118,17 +118,22 @@ export async function* framesIn(
   if (isEmpty) throw foreignAnswer(200);
 }
 
-/** Returns the data of each event. */
+/** Returns the data of each event. It takes every spelling that the standard allows, because a proxy can write the events again. */
 export async function* eventsIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, void> {
   const decoder = new TextDecoder();
   /** A line with a large value arrives in many chunks. Each chunk is searched only once. */
   let line = '';
   let data: string[] = [];
+  /** The two characters of a CRLF can be in different chunks. */
+  let isAfterReturn = false;
   for await (const chunk of chunks) {
-    const [end = '', ...next] = decoder.decode(chunk, { stream: true }).split('\n');
+    const text = decoder.decode(chunk, { stream: true });
+    const lines = isAfterReturn && text.startsWith('\n') ? text.slice(1) : text;
+    if (text !== '') isAfterReturn = text.endsWith('\r');
+    const [end = '', ...next] = lines.split(lines.includes('\r') ? /\r\n?|\n/ : '\n');
     line += end;
     for (const begin of next) {
-      if (line.startsWith('data: ')) data.push(line.slice(6));
+      if (line === 'data' || line.startsWith('data:')) data.push(line.slice(line[5] === ' ' ? 6 : 5));
       else if (line === '' && data.length > 0) {
         yield data.join('\n');
         data = [];
