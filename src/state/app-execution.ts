@@ -31,6 +31,11 @@ export interface Written {
 
 /** If a process dies, all that it has announced is under suspicion, so a value announces at most this many of one list. */
 const ANNOUNCED_MAX = 256;
+/**
+ * A timer under suspicion is only delayed, but a caller's command fails. So those are announced one at a time if there are few,
+ * and in about fifty commits if a thousand are retried after a failover.
+ */
+const CALLERS_SHARE = 1 / 8;
 
 const DISK_FULL = refused(
   'store-unavailable',
@@ -72,7 +77,8 @@ export class AppExecution {
       }
       return found;
     };
-    return { instance, index, timeMs, wallMs, value: this.#context, hasCrashed: doubt?.state === 'crashed', upcoming };
+    const hasCrashed = doubt?.state === 'crashed' || doubt?.state === 'silent';
+    return { instance, index, timeMs, wallMs, value: this.#context, hasCrashed, upcoming };
   }
 
   /** Called when a doubtful command has its outcome in the value. */
@@ -80,11 +86,19 @@ export class AppExecution {
     this.#done.push(id);
   }
 
-  /** Notes the doubtful ones among the commands that are left for the next value. A suspect stays alone, so that it can be blamed. */
-  announce(left: Commands): void {
+  /**
+   * Notes the doubtful ones among the commands that are left for the next value. A suspect stays alone, so that it can be blamed.
+   * With `callers`, the number of callers' commands that are left, only a share of them is under suspicion at a time.
+   */
+  announce(left: Commands, callers = Number.POSITIVE_INFINITY): void {
     const before = this.#added.length;
-    for (let index = 0, command = left(0); command !== undefined && index < ANNOUNCED_MAX; command = left(++index)) {
+    const most = Math.ceil(callers * CALLERS_SHARE);
+    let pending = 0;
+    for (let index = 0; index < ANNOUNCED_MAX && pending < most; index++) {
+      const command = left(index);
+      if (command === undefined) return;
       const doubt = command === null || this.#machineOf(command.machine) === undefined ? null : this.doubtOf(command);
+      if (doubt !== null) pending++;
       if (doubt?.state !== 'unannounced') continue;
       if (doubt.isSuspect && this.#added.length > before) return;
       this.#added.push(doubt.id);

@@ -27,7 +27,7 @@ export interface Rewrite extends Process {
 export interface RewriteFailure extends Process {
   readonly version: number;
   readonly reason: string;
-  /** The number of failures in a row. */
+  /** The number of failures of this kind in a row. */
   readonly count: number;
   /** Whether the process went silent, instead of reporting an error. */
   readonly isCrash: boolean;
@@ -45,8 +45,11 @@ export interface AppHead {
 export interface Doubt {
   /** Identifies the command in announcements. */
   readonly id: number;
-  /** `crashed` means that a process has announced it, and is gone without having finished it. */
-  readonly state: 'unannounced' | 'announced' | 'crashed';
+  /**
+   * If another process has announced it without having finished it, it's `crashed` once that node has a later process, and `silent`
+   * while that node doesn't answer, which slow code can also cause.
+   */
+  readonly state: 'unannounced' | 'announced' | 'silent' | 'crashed';
   /** Whether it must not share an announcement with other timers, because it has been blamed before. */
   readonly isSuspect: boolean;
 }
@@ -54,7 +57,7 @@ export interface Doubt {
 /** What the proposer knows about the cluster. */
 export interface AppCluster {
   readonly self: Process;
-  isRunning(process: Process): boolean;
+  stateOf(process: Process): 'running' | 'silent' | 'crashed';
 }
 
 export interface AppMachines {

@@ -9,6 +9,9 @@
 //   instance 8    process c finds the announcement of a process that is gone, and refuses the command without running it
 //
 // Ordinary commands aren't announced, because that would double their commits. So the first two processes can die, but no third.
+//
+// A process that doesn't answer might only be blocked by slow code. Until it answers, or its node has a new process, a caller's
+// command neither runs nor fails, and the caller is told to retry. A timer is postponed in both cases.
 
 import type { InstanceId } from '../../core/ids.js';
 import type { AppCluster, Doubt, Process } from '../../state/app-machines.js';
@@ -49,13 +52,16 @@ export class Announcements {
   }
 
   /** Returns null if no process has announced it. One that is still running proves nothing, because its value may just have lost. */
-  stateOf(id: number, { self, isRunning }: AppCluster): Doubt['state'] | null {
+  stateOf(id: number, cluster: AppCluster): Doubt['state'] | null {
+    const { self } = cluster;
     let state: Doubt['state'] | null = null;
     for (const { row, ids } of this.#rows.values()) {
       if (!ids.has(id)) continue;
-      if (row.node === self.node && row.epoch === self.epoch) state = 'announced';
-      else if (isRunning(row)) state ??= 'unannounced';
-      else return 'crashed';
+      const process = cluster.stateOf(row);
+      if (process === 'crashed') return process;
+      if (process === 'silent' || state === 'silent') state = 'silent';
+      else if (row.node === self.node && row.epoch === self.epoch) state = 'announced';
+      else state ??= 'unannounced';
     }
     return state;
   }

@@ -18,6 +18,7 @@ export const app = defineMachine({
     add: (state) => ++state.count,
     objects() { for (const all = []; ; ) all.push({ at: all.length, text: 'x' + all.length }); },
     arrays() { for (const all = []; ; ) all.push(new Array(100_000).fill(1.5)); },
+    loop() { for (;;); },
     exit: () => process.kill(process.pid, 'SIGKILL'),
     later(_state, { types }, { setTimer }) { for (const [at, type] of types.entries()) setTimer('t' + (100 + at), 200, { type }); },
   },
@@ -61,6 +62,20 @@ test('retries do not carry a command that ends its process to a third one', asyn
   });
   assert.equal((await app.propose({ type: 'add' })).result, 1);
   assert.ok(crashed.length <= 2, crashed.join());
+});
+
+test('the few commands that are retried with one that ends its process are applied', async (t) => {
+  const { app } = await start(t);
+  const answers = ['add', 'exit', 'add', 'add'].map((type) => app.propose({ type }).catch((error) => error.code));
+  const codes = (await Promise.all(answers)).map((each) => each.result ?? each);
+  assert.deepEqual(codes, [1, 'machine-failed', 2, 3]);
+});
+
+test('endless loops that silence their node do not count as a crash', async (t) => {
+  const { app, crashed } = await start(t);
+  const answers = ['loop', 'loop', 'loop', 'add'].map((type) => app.propose({ type }).catch((error) => error.code));
+  const codes = (await Promise.all(answers)).map((each) => each.result ?? each);
+  assert.deepEqual([codes, crashed], [['too-much-work', 'too-much-work', 'too-much-work', 1], []]);
 });
 
 test('a timer that ends its process is postponed, and the timers around it fire', async (t) => {

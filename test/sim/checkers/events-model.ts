@@ -145,7 +145,8 @@ export class EventsModel {
   #refused(call: Call, timer: string | undefined, code: string, reason: string): void {
     const { script, where } = call;
     // A process that has announced a command and is gone might have been ended by it (announcements.ts).
-    const isBlamed = this.rewrites.hasAnnouncements && /a process has ended|the timer runs later/.test(reason);
+    const isBlamed =
+      this.rewrites.hasAnnouncements && /a process has ended|stopped answering|the timer runs later/.test(reason);
     const lacksCode = code === 'needs-upgrade' || (script.type === 'mark' && reason.includes('has no function'));
     demand(isBlamed || lacksCode || code === REFUSALS[script.ending], 'honest-outcome', () => {
       return `${where} must ${script.ending}, but is refused with ${code}: ${reason}`;

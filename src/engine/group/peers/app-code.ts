@@ -63,10 +63,10 @@ export class AppCode implements AppCluster {
     this.#own = reportedCode(group.replicated.features.apps);
   }
 
-  readonly isRunning = ({ node, epoch }: Process): boolean => {
-    const isLive = node === this.self.node || this.#group.tracker.isLive(node);
-    return isLive && (this.epochOf(node) ?? epoch) === epoch;
-  };
+  stateOf({ node, epoch }: Process): ReturnType<AppCluster['stateOf']> {
+    if ((this.epochOf(node) ?? epoch) !== epoch) return 'crashed';
+    return node === this.self.node || this.#group.tracker.isLive(node) ? 'running' : 'silent';
+  }
 
   epochOf(node: NodeId): number | undefined {
     return node === this.self.node ? this.self.epoch : this.#group.reportOf(node)?.epoch;
