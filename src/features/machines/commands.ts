@@ -32,6 +32,7 @@ import {
 } from '../../state/state-machine.js';
 import { STREAM } from '../../state/stream-values.js';
 import { Effects } from './effects.js';
+import { checkIndexKeys } from './indexes.js';
 import { explained, type MachineHost, type Saved } from './machine-host.js';
 import type { Overlays } from './objects/overlay.js';
 import { Session } from './objects/session.js';
@@ -104,7 +105,7 @@ export class MachineCommands {
     if ('error' in applied) return { ...this.#refused(command, context, applied), logged, initialSize };
     this.#timers.fired(command);
     if (saved !== undefined) {
-      this.#host.commit(saved);
+      this.#host.commit(saved, value.changesMax);
       for (const [name, timer] of effects.timers) this.#timers.set(name, timer);
       for (const event of effects.events) this.#group.machines.get(STREAM)?.append?.(event, context);
     }
@@ -140,8 +141,9 @@ export class MachineCommands {
   }
 
   #crashed(command: Command, context: AppContext): AppApplied {
+    const what = command.timer === undefined ? 'ended' : 'ended or stopped answering';
     const error = new WrongReturn(
-      'a process has ended while it was about to run this command, which might be the cause',
+      `a process has ${what} while it was about to run this command, which might be the cause`,
     );
     if (command.timer === undefined) return { ...this.#failure(error), logged: this.shown(command) };
     if (this.#timers.crashed(command, context)) return { ...this.#failure(error), logged: command };
@@ -196,7 +198,12 @@ export class MachineCommands {
     return tooMuchWork(`the command of machine ${this.#host.name} ${excess}; look for an endless loop, ${advice}`);
   }
 
-  #apply(run: Run, { definition, version }: Rules, context: AppContext, index: number): NonNullable<Run['applied']> {
+  #apply(
+    run: Run,
+    { definition, indexes, version }: Rules,
+    context: AppContext,
+    index: number,
+  ): NonNullable<Run['applied']> {
     const { command, session, effects } = run;
     const { apply, schema } = definition;
     try {
@@ -228,6 +235,7 @@ export class MachineCommands {
       const changes = session.writes.length + effects.events.length + effects.timers.length;
       if (saved.removed.length === 0 && changes * CHANGE_LENGTH_MIN > context.value.changesMax)
         return tooMuchWork(TOO_MUCH_DATA);
+      checkIndexKeys(session, indexes);
       run.saved = saved;
       return { result };
     } catch (error) {

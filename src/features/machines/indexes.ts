@@ -10,9 +10,9 @@ import {
 import { SortedList } from '../../state/tables/sorted-list.js';
 import type { Collection } from './objects/collection.js';
 import { Copies } from './objects/copies.js';
-import { storedKeyOf } from './objects/session.js';
+import { type Session, storedKeyOf } from './objects/session.js';
 import type { RowTable } from './rows/row-table.js';
-import { forEachShared } from './rows/stored-value.js';
+import { forEachShared, tableTagOf } from './rows/stored-value.js';
 
 interface Entry {
   readonly at: IndexKey;
@@ -21,6 +21,8 @@ interface Entry {
 }
 
 export class RowIndex {
+  /** The name of the row that `keyOf` has got last. */
+  lastName = '';
   readonly #table: RowTable;
   readonly #keyOf: AnyIndex['keyOf'];
   #sorted = new SortedList(compare, { isEager: true });
@@ -96,6 +98,7 @@ export class RowIndex {
       isShared = true;
     });
     const [value, key] = new Copies(() => undefined).copy(stored) as unknown[];
+    this.lastName = name;
     const at = row === undefined || isShared ? null : indexKeyOf(this.#keyOf, value, key);
     const entry = row && at ? { at: [...at], name, order: row.order } : undefined;
     this.#isChanging = true;
@@ -105,6 +108,21 @@ export class RowIndex {
     this.#unsorted[isShared ? 'add' : 'delete'](name);
     this.#isChanging = false;
     this.#stale.delete(name);
+  }
+}
+
+/**
+ * Calls `keyOf` for the entries that a command has written. If that throws, hangs or ends the process, it does so as part of the
+ * command, and not later on every node.
+ */
+export function checkIndexKeys(session: Session, indexes: ReadonlyMap<string, readonly AnyIndex[]>): void {
+  const { copies, overlay } = session.fields;
+  for (const [field, ofField] of indexes) {
+    const table = tableTagOf(overlay.get(field)?.value)?.v;
+    for (const [id, name, row] of session.writes) {
+      if (id !== table || row === undefined) continue;
+      for (const { keyOf } of ofField) indexKeyOf(keyOf, copies.copy(row.value), session.keyOf(name));
+    }
   }
 }
 

@@ -9,7 +9,7 @@ import { stepTo } from './objects/encoder.js';
 import { Overlays } from './objects/overlay.js';
 import { finish, type SavedTables, save } from './objects/save.js';
 import { type Host, Session, storedKeyOf } from './objects/session.js';
-import { type Catalog, type Head, rowsKind, timersKind } from './rows/catalog.js';
+import { type Catalog, type Head, rowsKind, timersKind, WHOLE } from './rows/catalog.js';
 import type { Row, RowTable } from './rows/row-table.js';
 import { lengthOfStored, tableTagOf } from './rows/stored-value.js';
 import type { Rules } from './rules.js';
@@ -122,7 +122,7 @@ export class MachineHost implements Host {
   }
 
   /** Repeats the changes in the real tables. No function of the app may be running. */
-  commit({ session, added, removed, layout }: Saved): void {
+  commit({ session, added, removed, layout }: Saved, lengthMax = Number.POSITIVE_INFINITY): void {
     const { catalog, name: machine } = this;
     if (this.used === 0) {
       for (const id of [layout.fields, layout.shared]) catalog.register(rowsKind(machine, id));
@@ -132,16 +132,17 @@ export class MachineHost implements Host {
     for (const [id, name, row] of session.writes) {
       if (isRemoved?.has(id)) continue;
       catalog.rows(machine, id).table.set(name, row);
-      if (row !== undefined) this.checkSize(session, id, row);
+      if (row !== undefined) this.checkSize(session, id, row, lengthMax);
     }
     for (const id of added) catalog.register(rowsKind(machine, id));
     for (const id of removed) catalog.drop(rowsKind(machine, id));
     if (layout !== catalog.heads.get(machine)) catalog.setHead(layout);
   }
 
-  /** Called for each row that is written. */
-  checkSize(session: Session, table: number, { name, value }: Row): void {
-    if (lengthOfStored(value) <= LARGE_ROW_LENGTH) return;
+  /** Called for each row that is written. Beyond `lengthMax`, its command is refused, or it grew in steps and had its warning. */
+  checkSize(session: Session, table: number, { name, value }: Row, lengthMax = Number.POSITIVE_INFINITY): void {
+    const length = lengthOfStored(value);
+    if (length <= LARGE_ROW_LENGTH || length > lengthMax) return;
     if (this.#warned.has(`row ${table} ${name}`) || this.#warned.has(`table ${table}`)) return;
     const { fields, shared } = session;
     const field =
@@ -193,25 +194,32 @@ export class MachineHost implements Host {
     this.#isIndexing = true;
     setImmediate(() => {
       this.#isIndexing = false;
-      const index = this.#indexes().find((each) => !each.isCurrent && !this.#failedIndexes.has(each));
+      const [field, index] =
+        this.#indexes().find(([, each]) => !each.isCurrent && !this.#failedIndexes.has(each)) ?? [];
       if (index === undefined) return;
       try {
         if (runLimited(this.interrupter, () => index.catchUp(INDEXED_ROWS_PER_TURN), LIMIT_MS) !== null)
           throw new WrongReturn('it takes more than a second');
       } catch (error) {
         this.#failedIndexes.add(index);
-        this.#warn('keyOf', 'index-failed', `the function of an index has failed: ${messageOf(error)}`);
+        const place = `${field === WHOLE ? 'state' : `state.${field}`}${stepTo(storedKeyOf(index.lastName))}`;
+        const advice = 'its lookups fail until you fix its function, or change or delete that entry';
+        this.#warn(
+          `keyOf ${field}`,
+          'index-failed',
+          `an index has failed on ${place} (${messageOf(error)}); ${advice}`,
+        );
       }
       this.updateIndexes();
     }).unref();
   }
 
-  #indexes(): readonly RowIndex[] {
+  #indexes(): readonly (readonly [field: string, index: RowIndex])[] {
     const fields = this.catalog.find(this.name, this.catalog.headOf(this.name).fields);
     return [...(this.running?.indexes ?? [])].flatMap(([field, indexes]) => {
       const tag = tableTagOf(fields?.table.peek(field)?.value);
       const table = tag && this.catalog.find(this.name, tag.v);
-      return table === undefined ? [] : indexes.map((index) => indexOf(table, index));
+      return table === undefined ? [] : indexes.map((index) => [field, indexOf(table, index)] as const);
     });
   }
 }

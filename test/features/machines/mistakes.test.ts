@@ -147,12 +147,33 @@ test('initial can be larger than what a command can write', async (t) => {
   assert.equal(await apply((seats) => seats.set('seat-7', 'ada').size), 100_000);
 });
 
-test('an index whose function throws only fails its lookups', async (t) => {
-  const byTag = defineIndex((user: { tags: string[] }) => [user.tags[0] as string]);
+test('a command fails if an index fails on an entry that it stores', async (t) => {
+  const byTag = defineIndex((user: { tags: string[] }) => {
+    while (user.tags[0] === 'endless');
+    return [user.tags[0] as string];
+  });
   const { apply, read } = await scripted(t, initial, { indexes: { users: [byTag] } });
-  await apply(({ users }) => users.set('bob', {}).size);
+  const refusals: [Script, string][] = [
+    [({ users }) => users.set('bob', {}).size, 'machine-failed'],
+    [({ users }) => users.get('ada').tags.splice(0), 'machine-failed'],
+    [(state) => void Object.assign(state, { users: new Map([['bob', { tags: [Number.NaN] }]]) }), 'machine-failed'],
+    [({ users }) => users.set('bob', { tags: ['endless'] }).size, 'too-much-work'],
+  ];
+  for (const [script, code] of refusals) await assert.rejects(apply(script), { code });
+  await apply(({ users }) => users.set('bob', { tags: users.get('ada').tags }).size);
+  assert.deepEqual(await read(({ users }) => byTag.range(users, {}).map(([name]) => name)), ['ada', 'bob']);
+});
+
+test('an index that fails on an existing entry only fails its lookups', async (t) => {
+  const byTag = defineIndex((user: { tags: string[] }) => [user.tags[0] as string]);
+  const withBob = () => ({ users: new Map<string, object>([...initial().users, ['bob', {}]]) });
+  const { apply, read } = await scripted(t, withBob, { indexes: { users: [byTag] } });
+  assert.equal(await apply(({ users }) => users.size), 2);
   await turn();
-  await assert.rejects(read(({ users }) => byTag.first(users, ['b'])));
+  await assert.rejects(
+    read(({ users }) => byTag.first(users, ['b'])),
+    { code: 'machine-failed', outcome: 'none', message: 'the query of machine m failed; see the log of this node' },
+  );
   await apply(({ users }) => users.delete('bob'));
   assert.equal(await read(({ users }) => byTag.first(users, ['b'])?.[0]), 'ada');
 });
