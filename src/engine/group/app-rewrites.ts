@@ -15,6 +15,7 @@ import { VALUE_BYTES_MAX } from '../limits.js';
 import { sleep } from '../sleep.js';
 import type { GroupComponents } from './group-components.js';
 import type { GroupHealth } from './guards/group-health.js';
+import type { MachineFailed } from './machine-failure.js';
 import type { AppCode } from './peers/app-code.js';
 
 /** What this component uses. */
@@ -36,7 +37,7 @@ interface Uses
   readonly code: AppCode;
   readonly health: GroupHealth;
   readonly isMaster: () => boolean;
-  readonly machineFailed: (where: Readonly<Record<string, string>>, error: unknown) => void;
+  readonly machineFailed: MachineFailed;
   readonly submit: (draft: Draft) => Promise<unknown>;
 }
 

@@ -1,4 +1,5 @@
 // One definition of `defineMachine`, as the engine sees it.
+import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import type { Millis } from '../../core/ids.js';
 import { call, commandIn } from '../../definitions/handlers.js';
 import { accepted, invalid, queryError, queryHandlers } from '../../definitions/schema.js';
@@ -154,8 +155,9 @@ export class DefinedMachine implements AppMachine {
       }
     } catch (error) {
       const cause = explained(error);
-      if (!(cause instanceof WrongReturn)) throw queryError(cause);
-      throw new PaxmeshError('machine-failed', `the query of machine ${name} failed: ${cause.message}`, { cause });
+      if (isPaxmeshError(cause)) throw queryError(cause);
+      const detail = cause instanceof WrongReturn ? `: ${cause.message}` : '; see the log of this node';
+      throw new PaxmeshError('machine-failed', `the query of machine ${name} failed${detail}`, { cause });
     } finally {
       for (const session of sessions) session.isOpen = false;
       host.flushWarnings();
@@ -192,8 +194,10 @@ export class DefinedMachine implements AppMachine {
       }
     };
     const ms = migrateMsFor(host.catalog.rowCount(this.name));
+    const advice = 'look for an endless loop, or only change what it must and convert the entries later in a timer';
     try {
-      if (runLimited(host.interrupter, run, ms) !== null) throw new WrongReturn(`migrate takes more than ${ms} ms`);
+      if (runLimited(host.interrupter, run, ms) !== null)
+        throw new WrongReturn(`migrate takes more than ${ms} ms; ${advice}`);
     } catch (error) {
       throw explained(error);
     }

@@ -40,7 +40,7 @@ export type RewriteCommand =
   | WriteCommand
   | { readonly op: 'fail'; readonly machine: string; readonly id: InstanceId; readonly reason: string };
 
-const MIGRATE_MS_PER_ROW = 0.02;
+const MIGRATE_MS_PER_ROW = 0.05;
 /** A runner reports more often than this, except while `migrate` blocks it. */
 const SILENCE_MS: Millis = 5000;
 /** The first pause after a failure, which grows fourfold. A process often dies for other reasons, but an error will come again. */
@@ -117,7 +117,7 @@ export class Rewrites {
     const { node, epoch, version, afterTable } = head.rewrite as NonNullable<Head['rewrite']>;
     for (let id = afterTable + 1; id <= lastTable; id++)
       for (const kindOf of [rowsKind, timersKind]) this.#catalog.drop(kindOf(name, id));
-    const count = failure?.version === version ? failure.count + 1 : 1;
+    const count = failure?.version === version && failure.isCrash === isCrash ? failure.count + 1 : 1;
     const retryAtMs = timeMs + Math.min(RETRY_MS[isCrash ? 'crash' : 'error'] * 4 ** (count - 1), RETRY_MS_MAX);
     this.#catalog.setHead({
       ...head,
