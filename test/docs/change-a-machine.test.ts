@@ -65,10 +65,12 @@ test('a machine is changed, rolled back and changed permanently, as the page sho
   await deploy(changed, [c]);
   await run("When it's too late");
   await deploy(old, [c]);
-  const { detail } = (await (await fetch(`${c.url}/v1/groups/main/machines/seats`)).json()) as { detail: string };
-  assert.equal(detail, blockOf(page, 'text'));
+  const read = async () => (await fetch(`${c.url}/v1/groups/main/machines/seats`)).json();
+  assert.deepEqual(Object.keys(Object(await read())), ['row1', 'row2']);
   const body = JSON.stringify({ seat: 'row4', guest: 'eve' });
   const headers = { 'paxmesh-machine': 'seats' };
   const booked = await fetch(`${c.url}/v1/groups/main/proposals`, { method: 'POST', headers, body });
   assert.ok(booked.ok, await booked.text());
+  await deploy(old, [a, b]);
+  assert.equal(Object(await read()).detail, blockOf(page, 'text'));
 });
