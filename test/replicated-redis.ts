@@ -91,7 +91,12 @@ export class ReplicatedRedis {
     return new Promise((resolve) => {
       for (const [client, server] of this.#links) {
         server.unpipe(client);
-        server.resume().once('data', (answer) => resolve(() => client.write(answer)));
+        // The answer to WAITAOF can come in a second packet.
+        const pieces: Buffer[] = [];
+        server.resume().on('data', (piece: Buffer) => {
+          pieces.push(piece);
+          resolve(() => client.write(Buffer.concat(pieces)));
+        });
       }
     });
   }

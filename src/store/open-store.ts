@@ -36,6 +36,8 @@ export interface StoreOptions extends Pick<SegmentOptions, 'check'> {
   readonly timeoutMs?: number;
   /** False for a restore, which would otherwise write every byte twice, first as a zero. */
   readonly preallocates?: boolean;
+  /** Called when an opening begins to wait for its server, which can take minutes. */
+  readonly onWait?: ((reason: string) => void) | undefined;
   /** Replaces the disk that the setting names. */
   readonly disk?: Disk | undefined;
 }
@@ -70,7 +72,7 @@ export function directoryOf(url: string): string | null {
   return url.startsWith('embedded:') ? resolve(url.slice('embedded:'.length)) : null;
 }
 
-async function diskAt(url: string, { node, allowUnsafe = false, cluster, timeoutMs }: StoreOptions): Promise<Disk> {
+async function diskAt(url: string, options: StoreOptions): Promise<Disk> {
   const scheme = url.slice(0, url.indexOf(':') + 1);
   if (scheme === 'embedded:') {
     const directory = url.slice(scheme.length);
@@ -84,7 +86,8 @@ async function diskAt(url: string, { node, allowUnsafe = false, cluster, timeout
   }
   if (REDIS_SCHEMES.includes(scheme)) {
     const { RedisDisk } = await import('./redis/redis-disk.js');
-    return new RedisDisk(url, { node, allowUnsafe, cluster, timeoutMs });
+    const { node, allowUnsafe = false, cluster, timeoutMs, onWait } = options;
+    return new RedisDisk(url, { node, allowUnsafe, cluster, timeoutMs, onWait });
   }
   // A misspelled URL may contain a password, so only the scheme is shown.
   throw new StoreUnusable(`PAXMESH_STORE has an unknown scheme "${scheme}": use embedded:DIR or redis://HOST:PORT`);

@@ -7,9 +7,9 @@ import { allowOrigins } from '../../../plugins/cors.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import { wasPassedOn } from '../../http/passed-on.js';
 import { collect, type Metric, PROMETHEUS_TYPE, textOf } from '../../http/prometheus.js';
-import { PROBLEM_TYPE, problemJson } from '../../http/schemas/problem.js';
 import { type Readiness, readyAnswer, type Viewer } from '../../http/viewer.js';
 import { presentedCertificate } from '../http/mesh.js';
+import { refuse } from '../http/refuse.js';
 import { type Asking, REQUIREMENTS_PATH, type Requirements } from './preflight.js';
 import { PROOF_HEADER, type ProcessAddress } from './proofs.js';
 import { REPORT_PATH, type Report } from './upstream.js';
@@ -95,8 +95,4 @@ export class OwnAnswers {
     this.#refusals.set(raw, problem);
     this.answer(raw, response);
   }
-}
-
-function refuse(reply: FastifyReply, problem: PaxmeshError): FastifyReply {
-  return reply.code(problem.status).type(PROBLEM_TYPE).header('retry-after', '1').send(problemJson(problem));
 }

@@ -4,7 +4,40 @@ import { instead, type Mutant, never, type Planted, scripted, skip } from './mut
 const ofFailover = (name: string, changes: Planted['changes'], test: string): Mutant =>
   scripted(name, changes, 'test/store/redis-failover.test.ts', `redis: ${test}`);
 
+const ofDurability = (name: string, changes: Planted['changes'], test: string): Mutant =>
+  scripted(name, changes, 'test/store/redis-durability.test.ts', `redis: ${test}`);
+
 export const REDIS_MUTANTS: readonly Mutant[] = [
+  ofDurability(
+    'the answer of Redis counts as a sync',
+    { 'writes-wait-for-the-sync': instead('return true;') },
+    'a commit that Redis answers before its sync is not acknowledged, and its loss costs no vote',
+  ),
+  ofDurability(
+    'WAITAOF replaces the check of the settings',
+    { 'writes-check-the-settings': never },
+    'weaker settings stop the acknowledgments, even if WAITAOF confirms the write',
+  ),
+  ofDurability(
+    'the settings of a Redis with io-threads count as proof',
+    { 'threads-need-waitaof': instead('false') },
+    'io-threads are refused without WAITAOF',
+  ),
+  ofDurability(
+    'a declared Redis may turn its file off',
+    { 'writes-need-a-file': never },
+    'without WAITAOF, a server that hides its settings is refused once it has no file',
+  ),
+  ofDurability(
+    'every rewrite of Redis counts as routine',
+    { 'rewrites-must-be-routine': instead('return true;') },
+    'without WAITAOF, no commit is acknowledged while the file is created again',
+  ),
+  ofDurability(
+    'no rewrite of Redis counts as routine',
+    { 'rewrites-must-be-routine': instead('return false;') },
+    'a routine rewrite delays no commit and no reopening, and with WAITAOF no start',
+  ),
   ofFailover(
     'every promoted replica is trusted',
     { 'promotions-need-a-clean-stop': never },
@@ -27,7 +60,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   ),
   ofFailover(
     'a change is sent before the previous one was answered',
-    { 'changes-run-one-at-a-time': instead('return change(this.#open);') },
+    { 'changes-run-one-at-a-time': instead('return change();') },
     'a node notices a failover between two concurrent writes, even if the second answer is lost',
   ),
   ofFailover(
