@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { CHANGE } from '../src/store/redis/store-owner.js';
+import { CHANGE } from '../src/store/redis/change-script.js';
 import { RedisServer } from './redis-server.js';
 
 /** Clients connect to a proxy in front of the master, as with a managed service. */

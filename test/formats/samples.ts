@@ -90,6 +90,8 @@ export async function unpackRedis(store: string, url: string): Promise<string> {
       await redis.call(name, ...args.map((arg) => Buffer.from(arg, 'latin1')));
     const [, record = ''] = commands.find(([, key]) => key?.endsWith('}:store')) ?? [];
     await redis.hset(record, { place: url, addresses: '' });
+    // A sample is a copy of the memory, and only a restart from the append-only file loads this field.
+    await redis.hsetnx(record, 'writes-here', String(await redis.hget(record, 'writes')));
   });
   return url;
 }

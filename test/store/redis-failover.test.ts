@@ -9,17 +9,20 @@ import type { LogStore } from '../../src/engine/log-store.js';
 import { createStore, type StoreOptions } from '../../src/store/open-store.js';
 import { RedisDisk } from '../../src/store/redis/redis-disk.js';
 import { withFile } from '../../src/store/segments/disk.js';
+import { SegmentStore } from '../../src/store/segments/segment-store.js';
 import { one, record } from '../../src/testing/conformance/log-store-world.js';
+import type { RedisServer } from '../redis-server.js';
 import { ReplicatedRedis } from '../replicated-redis.js';
 
 const RECORD = 'paxmesh:{main/a}:store';
-/** As a service with a log of its own. `CONFIG` stays, for the test to move the replica. */
-const OWN_LOG = { appendonly: 'no', user: 'node on nopass ~* +@all -config' };
+/** As a service that keeps its writes elsewhere. `CONFIG` stays, for the test to move the replica. */
+const WITHOUT_FILE = { appendonly: 'no', user: 'node on nopass ~* +@all -config' };
+const LOSSLESS = '&failovers=lossless';
 const WITHOUT_WAIT = { user: 'node on nopass ~* +@all -wait' };
 
-async function replicated(t: TestContext, settings: Readonly<Record<string, string>> = {}) {
+async function replicated(t: TestContext, settings: Readonly<Record<string, string>> = {}, declared = '') {
   const redis = await ReplicatedRedis.start(t, settings);
-  const url = 'user' in settings ? `${redis.url.replace('//', '//node:x@')}?durability=declared` : redis.url;
+  const url = 'user' in settings ? `${redis.url.replace('//', '//node:x@')}?durability=declared${declared}` : redis.url;
   return Object.assign(redis, {
     async open(options: Partial<StoreOptions> = {}): Promise<LogStore> {
       const store = await createStore(url, { node: 'a', ...options });
@@ -127,14 +130,110 @@ test('redis: a store keeps its vote if it only notices a failover while it close
   assert.equal(await keepsVote(await redis.open()), true);
 });
 
-test('redis: a store that was not closed only keeps its vote in a service with a log of its own', async (t) => {
-  for (const settings of [{}, OWN_LOG]) {
-    const redis = await replicated(t, settings);
+test('redis: a store that was not closed only keeps its vote if lossless failovers are declared', async (t) => {
+  for (const declared of ['', LOSSLESS]) {
+    const redis = await replicated(t, WITHOUT_FILE, declared);
     await vote(redis, 0);
     await redis.detach();
     await redis.failOver();
-    assert.equal(await keepsVote(await redis.open()), settings === OWN_LOG);
+    assert.equal(await keepsVote(await redis.open()), declared === LOSSLESS);
   }
+});
+
+test('redis: lossless failovers cannot be declared for a plain Redis, or with another word', async () => {
+  const create = (query: string) => createStore(`redis://127.0.0.1:1?${query}`, { node: 'a' });
+  await assert.rejects(create('failovers=lossless'), /only for a service with durability=declared/);
+  await assert.rejects(create('durability=declared&failovers=no'), /the only value of failovers=/);
+});
+
+/** Resolves when the server's append-only file is complete. */
+async function untilRewritten(server: RedisServer): Promise<void> {
+  while (/aof_rewrite_(in_progress|scheduled):1/.test(String(await server.call('INFO', 'persistence'))))
+    await pause(20);
+}
+
+/** Commits a vote, and ends like a process that is killed. */
+async function voteAndDie(url: string, instance: number, before?: (disk: RedisDisk) => Promise<void>): Promise<void> {
+  const disk = new RedisDisk(url, { node: 'a', allowUnsafe: false });
+  const store = new SegmentStore(disk);
+  await store.open();
+  await store.commit(one('main', record(instance, 'x')));
+  await before?.(disk);
+  // The mark of a clean stop is written by `unlock`.
+  disk.unlock = async () => {};
+  disk.interrupt();
+  await store.close();
+}
+
+/** Gives the replica a full synchronization, and returns when that is in its file. */
+async function copyToReplica({ master, replica }: Redis): Promise<void> {
+  await replica.call('REPLICAOF', 'NO', 'ONE');
+  await replica.call('REPLICAOF', '127.0.0.1', String(master.port));
+  while (!String(await master.call('INFO', 'replication')).includes('state=online')) await pause(20);
+  while (!String(await replica.call('INFO', 'replication')).includes('master_link_status:up')) await pause(20);
+  await untilRewritten(replica);
+}
+
+/** Restarts the replica as a master, whose INFO shows no promotion, and returns whether a new process keeps its vote there. */
+async function keepsVoteOnRestartedReplica(redis: Redis): Promise<boolean> {
+  await untilRewritten(redis.replica);
+  await redis.replica.restart();
+  await redis.failOver();
+  return keepsVote(await redis.open());
+}
+
+test('redis: a replica that was restarted right after its first copy does not pass for the master', async (t) => {
+  const redis = await replicated(t);
+  await voteAndDie(redis.url, 0);
+  await copyToReplica(redis);
+  assert.equal(await keepsVoteOnRestartedReplica(redis), false);
+});
+
+/** Returns a Redis whose replica has copied the master after a crash of the master and the node. */
+async function afterRestart(t: TestContext): Promise<Redis> {
+  const redis = await replicated(t);
+  await voteAndDie(redis.url, 0);
+  await redis.master.restart({ 'repl-diskless-sync': 'no' });
+  await copyToReplica(redis);
+  return redis;
+}
+
+test('redis: a replica that has copied a restarted master does not pass for it after a takeover', async (t) => {
+  const redis = await afterRestart(t);
+  (await redis.lock()).interrupt();
+  await redis.detach();
+  assert.equal(await keepsVoteOnRestartedReplica(redis), false);
+});
+
+test('redis: a store does not open while a connected replica has the evidence of a restarted master', async (t) => {
+  const redis = await afterRestart(t);
+  redis.replica.signal('SIGSTOP');
+  await assert.rejects(redis.open({ timeoutMs: 2000 }), /a replica of Redis .* lags behind/);
+  redis.replica.signal('SIGCONT');
+  assert.equal(await keepsVote(await redis.open()), true);
+});
+
+test('redis: a restart of a promoted replica does not hide a doubt that is not in the log yet', async (t) => {
+  const redis = await replicated(t);
+  await voteAndDie(redis.url, 0);
+  await redis.detach();
+  await redis.failOver();
+  const disk = await redis.lock();
+  await disk.remove('any');
+  assert.equal(await keepsVoteOnRestartedReplica(redis), false);
+});
+
+test('redis: a killed node keeps its vote if its master was restarted after a rewrite', async (t) => {
+  const redis = await replicated(t);
+  await voteAndDie(redis.url, 0, async (disk) => {
+    await redis.master.call('BGREWRITEAOF');
+    await untilRewritten(redis.master);
+    await disk.space();
+  });
+  await redis.master.restart();
+  // A process that is killed during its start doesn't change that.
+  (await redis.lock()).interrupt();
+  assert.equal(await keepsVote(await redis.open()), true);
 });
 
 /** `run` follows a clean stop, and detaches the replica before its last vote. */
@@ -291,8 +390,8 @@ test('redis: a node notices a failover between reading the store and taking it o
   mustNoticeFailoverBefore(t, /evalsha.*owner/is));
 
 // The takeover doesn't compare the servers in such a service, so only the count of changes shows the failover.
-test('redis: a running node notices a write that a service with a log of its own loses during a takeover', async (t) => {
-  const redis = await replicated(t, OWN_LOG);
+test('redis: a running node notices a write that a service with lossless failovers loses during a takeover', async (t) => {
+  const redis = await replicated(t, WITHOUT_FILE, LOSSLESS);
   const disk = await redis.lock();
   await redis.detach();
   await disk.remove('lost');

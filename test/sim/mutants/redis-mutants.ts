@@ -44,6 +44,36 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     'a node loses its vote if the promoted replica lacks the end of the last run',
   ),
   ofFailover(
+    'a full synchronization copies the evidence of a master',
+    { 'replicas-cannot-copy-the-evidence': instead('') },
+    'a replica that was restarted right after its first copy does not pass for the master',
+  ),
+  ofFailover(
+    'a declared service has lossless failovers',
+    { 'lossless-failovers-are-declared': ['failovers', 'durability'] },
+    'a store that was not closed only keeps its vote if lossless failovers are declared',
+  ),
+  ofFailover(
+    'a replica may keep the evidence of a restarted master',
+    { 'takeovers-reach-replicas': ['wasRestarted || ', ''] },
+    'a store does not open while a connected replica has the evidence of a restarted master',
+  ),
+  ofFailover(
+    'a takeover leaves the evidence of a restarted master as it is',
+    { 'restarts-are-recorded': never },
+    'a replica that has copied a restarted master does not pass for it after a takeover',
+  ),
+  ofFailover(
+    'a process in doubt vouches for its server',
+    { 'only-trusted-servers-are-vouched-for': instead('true') },
+    'a restart of a promoted replica does not hide a doubt that is not in the log yet',
+  ),
+  ofFailover(
+    'a rewrite of the append-only file drops the evidence of a master for good',
+    { 'rewrites-are-followed': never },
+    'a killed node keeps its vote if its master was restarted after a rewrite',
+  ),
+  ofFailover(
     'no promoted replica is trusted',
     { 'promotions-need-a-clean-stop': [' && !wasClosed', ''] },
     'a store that was closed cleanly keeps its vote after a failover',
@@ -76,7 +106,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   ofFailover(
     'a takeover does not check the count of changes that it read',
     { 'takeovers-follow-what-was-read': instead('const changesMin = 0;') },
-    'a running node notices a write that a service with a log of its own loses during a takeover',
+    'a running node notices a write that a service with lossless failovers loses during a takeover',
   ),
   ofFailover(
     'a takeover does not check that the server is still the same',
@@ -110,7 +140,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   ),
   ofFailover(
     'only the first takeover after a clean stop waits for the replicas',
-    { 'takeovers-reach-replicas': ['record.closed === null', '!wasClosed'] },
+    { 'takeovers-reach-replicas': ['record.closed !== null', 'record.closed === record.owner'] },
     'a node also waits for the replica if its predecessor died while waiting',
   ),
   ofFailover(
