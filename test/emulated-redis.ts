@@ -1,4 +1,4 @@
-// Makes any redis-server behave like Redis 8 with io-threads, or like Valkey 9: a proxy answers WAITAOF, and changes INFO. It replaces
+// Makes any redis-server behave like Redis 8 with io-threads, Valkey 9 or Sentinel: a proxy answers WAITAOF, and changes INFO. It replaces
 // those commands with scripts, so that all answers stay in order.
 import { once } from 'node:events';
 import { stat, truncate } from 'node:fs/promises';
@@ -12,6 +12,7 @@ export interface Behavior {
   /** Valkey 9 answers 'early'. Redis 7.0 and a user without the right get 'refused'. */
   readonly waitAof: 'after-sync' | 'early' | 'refused';
   readonly hasIoThreads?: boolean;
+  readonly isSentinel?: boolean;
 }
 
 const INFO_WITH_THREADS = `return (redis.call('INFO'):gsub('redis_version:[%d.]+', 'redis_version:8.8.0')
@@ -78,8 +79,9 @@ export class EmulatedRedis {
 
   /** Returns null for a command that the real server answers. */
   async #scriptFor([name, local, , waitMs]: readonly string[]): Promise<string | null> {
-    const { waitAof, hasIoThreads } = this.#behavior;
+    const { waitAof, hasIoThreads, isSentinel } = this.#behavior;
     if (name === 'INFO' && local === undefined && hasIoThreads) return INFO_WITH_THREADS;
+    if (name === 'INFO' && isSentinel) return `return 'redis_mode:sentinel'`;
     if (name !== 'WAITAOF') return null;
     if (waitAof === 'refused') return `return {err="ERR unknown command 'WAITAOF'"}`;
     if (waitAof === 'early' || local === '0' || this.#syncedBytes === null) return 'return {1, 0}';

@@ -15,6 +15,7 @@ const REMEDIES: readonly (readonly [RegExp, Remedy])[] = [
   [/run the '([^']+)' command|can't run this command[^(]*\((\w+)\)/, missingRight],
   [/NOPERM|access.*keys/i, ({ user }, _match, keys) => `run ACL SETUSER ${user} '~${keys}'`],
   [/\bDENIED\b/, 'it is in protected mode, which refuses other machines: set a password there and in PAXMESH_STORE'],
+  [/\b(MOVED|CLUSTERDOWN)\b/, 'wait until its cluster has a master with all slots, which CLUSTER INFO shows'],
   [/\bLOADING\b/, 'wait until it has read its append-only file'],
   [/\bMISCONF\b/, 'free space on the disk of its append-only file'],
   [/\bOOM\b/, 'raise its maxmemory (CONFIG SET maxmemory, and in redis.conf)'],

@@ -155,6 +155,12 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     'redis: a store keeps its vote if it only notices a failover while it closes',
   ),
   scripted(
+    'any Redis Cluster at a remembered address is used',
+    { 'remembered-servers-are-recognized': never },
+    'test/store/redis-cluster.test.ts',
+    'redis: stores and claims find a replica that joined later, when the server in the address is gone',
+  ),
+  scripted(
     'a waiting write undoes a durable one',
     { 'durable-writes-come-last': skip },
     'test/store/redis-store.test.ts',
