@@ -3,6 +3,7 @@
 import type { NodeId } from '../../core/ids.js';
 import { StoreUnusable } from '../../engine/errors.js';
 import type { RedisClaims } from '../../store/redis/claims.js';
+import { wipeAdvice } from '../../store/redis/remedies.js';
 import { recordOf, sizeIn } from './pool-record.js';
 
 export interface NewRecordOptions {
@@ -24,7 +25,7 @@ export async function checkPool(options: NewRecordOptions, mustBeEmpty: boolean)
       );
     if (mustBeEmpty && (await redis.hasCluster(node))) {
       throw new StoreUnusable(
-        `node ${node} in Redis at ${redis.label} already has data; restore into empty Redis servers, or delete the keys ${redis.keyOf(node, '*')}`,
+        `node ${node} in Redis at ${redis.label} already has data; restore into empty Redis servers, or if that data is obsolete, ${wipeAdvice(node)}`,
       );
     }
     // Detect a Redis that refuses writes, such as a replica. It rejects any script that could write, though this call doesn't.

@@ -65,7 +65,7 @@ export class PoolRecord {
     if (!isOpen || found.length < 2) return null;
     const labels = this.#nodes.flatMap(({ keys, label }) => (keys?.record ? [label] : [])).join(' and ');
     return failed(
-      `${labels} belong to different clusters; correct PAXMESH_STORE, or delete the keys of the obsolete ones`,
+      `${labels} belong to different clusters; correct PAXMESH_STORE, or delete the keys of the obsolete ones with paxmesh wipe`,
     );
   }
 

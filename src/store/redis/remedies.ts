@@ -17,7 +17,7 @@ const REMEDIES: readonly (readonly [RegExp, Remedy])[] = [
   [/\bDENIED\b/, 'it is in protected mode, which refuses other machines: set a password there and in PAXMESH_STORE'],
   [/\b(MOVED|CLUSTERDOWN)\b/, 'wait until its cluster has a master with all slots, which CLUSTER INFO shows'],
   [/\bLOADING\b/, 'wait until it has read its append-only file'],
-  [/\bMISCONF\b/, 'free space on the disk of its append-only file'],
+  [/\bMISCONF\b/, "add space to the disk of its append-only file, without deleting Redis's files"],
   [/\bOOM\b/, 'raise its maxmemory (CONFIG SET maxmemory, and in redis.conf)'],
   [/DB index is out of range/, ({ database }) => `it has no database ${database}: correct PAXMESH_STORE`],
   [
@@ -62,4 +62,9 @@ export function remedyFor(error: string, address: RedisAddress, keys: string): s
     if (match !== null) return typeof remedy === 'string' ? remedy : remedy(address, match, keys);
   }
   return START;
+}
+
+/** Returns the advice to delete a node's keys. As it's given, the command only says what it would delete. */
+export function wipeAdvice(node: string): string {
+  return `delete its keys with paxmesh wipe --node ${node}`;
 }
