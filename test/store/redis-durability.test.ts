@@ -7,6 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import type { LogStore } from '../../src/engine/log-store.js';
 import { createStore, type StoreOptions } from '../../src/store/open-store.js';
+import { RedisClaims } from '../../src/store/redis/claims.js';
 import { RedisDisk } from '../../src/store/redis/redis-disk.js';
 import { one, record, textsOf } from '../../src/testing/conformance/log-store-world.js';
 import { Cluster } from '../cluster/cluster.js';
@@ -56,6 +57,15 @@ test('redis: a takeover only counts after its sync', async (t) => {
   await assert.rejects(disk.lock(), /append-only file/);
   await redis.cutPower();
   assert.ok(!(await disk.lock()).some(({ losesWrites }) => losesWrites));
+});
+
+test('redis: the record of a pool only counts after its sync', async (t) => {
+  const redis = await EmulatedRedis.start(t, { waitAof: 'after-sync' });
+  const claims = new RedisClaims(redis.url, 'command');
+  t.after(() => claims.close());
+  await claims.writeRecord('a', 'first');
+  await redis.stopSyncing();
+  await assert.rejects(claims.writeRecord('a', 'second'), /has not synced/);
 });
 
 test('redis: weaker settings stop the acknowledgments, even if WAITAOF confirms the write', async (t) => {
