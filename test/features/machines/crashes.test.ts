@@ -10,7 +10,7 @@ import { eventually } from '../../cluster/node-process.js';
 import { scratchDirectory } from '../../scratch.js';
 
 const MACHINES = `
-import { defineMachine } from '${import.meta.resolve('paxmesh')}';
+import { defineMachine } from '${new URL('dist/lib/index.js', import.meta.resolve('#package.json'))}';
 export const app = defineMachine({
   name: 'app',
   initial: () => ({ count: 0 }),
