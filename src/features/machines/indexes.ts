@@ -7,10 +7,13 @@ import {
   indexKeyOf,
   type Sorted,
 } from '../../../packages/client/src/define-index.js';
+import { messageOf } from '../../base/message-of.js';
 import { SortedList } from '../../state/tables/sorted-list.js';
 import type { Collection } from './objects/collection.js';
 import { Copies } from './objects/copies.js';
+import { stepTo } from './objects/encoder.js';
 import { type Session, storedKeyOf } from './objects/session.js';
+import { WHOLE } from './rows/catalog.js';
 import type { RowTable } from './rows/row-table.js';
 import { forEachShared, tableTagOf } from './rows/stored-value.js';
 
@@ -18,6 +21,16 @@ interface Entry {
   readonly at: IndexKey;
   readonly name: string;
   readonly order: number;
+}
+
+/** The function of an index has failed on the row `name` of a field's table. */
+export class IndexFailed extends Error {
+  override readonly name = 'IndexFailed';
+
+  constructor(field: string, name: string, cause: unknown) {
+    const place = `${field === WHOLE ? 'state' : `state.${field}`}${stepTo(storedKeyOf(name))}`;
+    super(`an index has failed on ${place} (${messageOf(cause)})`, { cause });
+  }
 }
 
 export class RowIndex {
@@ -121,7 +134,11 @@ export function checkIndexKeys(session: Session, indexes: ReadonlyMap<string, re
     const table = tableTagOf(overlay.get(field)?.value)?.v;
     for (const [id, name, row] of session.writes) {
       if (id !== table || row === undefined) continue;
-      for (const { keyOf } of ofField) indexKeyOf(keyOf, copies.copy(row.value), session.keyOf(name));
+      try {
+        for (const { keyOf } of ofField) indexKeyOf(keyOf, copies.copy(row.value), session.keyOf(name));
+      } catch (cause) {
+        throw new IndexFailed(field, name, cause);
+      }
     }
   }
 }

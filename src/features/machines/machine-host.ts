@@ -1,9 +1,8 @@
 // What the commands, queries and migrations of one machine share: its rules, its rows, its indexes and its warnings.
 import type { AnyIndex, IndexKey, Sorted } from '../../../packages/client/src/define-index.js';
-import { messageOf } from '../../base/message-of.js';
 import type { FeatureContext } from '../../state/built-in-machine.js';
 import { WrongReturn } from '../../state/state-machine.js';
-import { RowIndex } from './indexes.js';
+import { IndexFailed, RowIndex } from './indexes.js';
 import type { Collection } from './objects/collection.js';
 import { stepTo } from './objects/encoder.js';
 import { Overlays } from './objects/overlay.js';
@@ -194,7 +193,7 @@ export class MachineHost implements Host {
     this.#isIndexing = true;
     setImmediate(() => {
       this.#isIndexing = false;
-      const [field, index] =
+      const [field = WHOLE, index] =
         this.#indexes().find(([, each]) => !each.isCurrent && !this.#failedIndexes.has(each)) ?? [];
       if (index === undefined) return;
       try {
@@ -202,13 +201,9 @@ export class MachineHost implements Host {
           throw new WrongReturn('it takes more than a second');
       } catch (error) {
         this.#failedIndexes.add(index);
-        const place = `${field === WHOLE ? 'state' : `state.${field}`}${stepTo(storedKeyOf(index.lastName))}`;
+        const { message } = new IndexFailed(field, index.lastName, error);
         const advice = 'its lookups fail until you fix its function, or change or delete that entry';
-        this.#warn(
-          `keyOf ${field}`,
-          'index-failed',
-          `an index has failed on ${place} (${messageOf(error)}); ${advice}`,
-        );
+        this.#warn(`keyOf ${field}`, 'index-failed', `${message}; ${advice}`);
       }
       this.updateIndexes();
     }).unref();
