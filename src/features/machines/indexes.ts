@@ -8,6 +8,7 @@ import {
   type Sorted,
 } from '../../../packages/client/src/define-index.js';
 import { messageOf } from '../../base/message-of.js';
+import { IndexFailed } from '../../state/state-machine.js';
 import { SortedList } from '../../state/tables/sorted-list.js';
 import type { Collection } from './objects/collection.js';
 import { Copies } from './objects/copies.js';
@@ -21,16 +22,6 @@ interface Entry {
   readonly at: IndexKey;
   readonly name: string;
   readonly order: number;
-}
-
-/** The function of an index has failed on the row `name` of a field's table. */
-export class IndexFailed extends Error {
-  override readonly name = 'IndexFailed';
-
-  constructor(field: string, name: string, cause: unknown) {
-    const place = `${field === WHOLE ? 'state' : `state.${field}`}${stepTo(storedKeyOf(name))}`;
-    super(`an index has failed on ${place} (${messageOf(cause)})`, { cause });
-  }
 }
 
 export class RowIndex {
@@ -137,10 +128,16 @@ export function checkIndexKeys(session: Session, indexes: ReadonlyMap<string, re
       try {
         for (const { keyOf } of ofField) indexKeyOf(keyOf, copies.copy(row.value), session.keyOf(name));
       } catch (cause) {
-        throw new IndexFailed(field, name, cause);
+        throw indexFailure(field, name, cause);
       }
     }
   }
+}
+
+/** Returns the error for a `keyOf` that has thrown on the row `name` of a field's table. */
+export function indexFailure(field: string, name: string, cause: unknown): IndexFailed {
+  const place = `${field === WHOLE ? 'state' : `state.${field}`}${stepTo(storedKeyOf(name))}`;
+  return new IndexFailed(`an index has failed on ${place} (${messageOf(cause)})`, { cause });
 }
 
 function compare(one: Entry, other: Entry): number {

@@ -2,7 +2,7 @@
 import type { AnyIndex, IndexKey, Sorted } from '../../../packages/client/src/define-index.js';
 import type { FeatureContext } from '../../state/built-in-machine.js';
 import { WrongReturn } from '../../state/state-machine.js';
-import { IndexFailed, RowIndex } from './indexes.js';
+import { indexFailure, RowIndex } from './indexes.js';
 import type { Collection } from './objects/collection.js';
 import { stepTo } from './objects/encoder.js';
 import { Overlays } from './objects/overlay.js';
@@ -201,7 +201,7 @@ export class MachineHost implements Host {
           throw new WrongReturn('it takes more than a second');
       } catch (error) {
         this.#failedIndexes.add(index);
-        const { message } = new IndexFailed(field, index.lastName, error);
+        const { message } = indexFailure(field, index.lastName, error);
         const advice = 'its lookups fail until you fix its function, or change or delete that entry';
         this.#warn(`keyOf ${field}`, 'index-failed', `${message}; ${advice}`);
       }
