@@ -109,9 +109,12 @@ class Users {
       { machine: 'lost' },
     ];
     const lines = reads.map((each) => JSON.stringify(each)).join('\n');
-    const answers = await call<{ value?: number; code?: string }[]>(node, 'POST /main/reads', lines, {
+    const answers = await call<{ value?: number; code?: string; detail?: string }[]>(node, 'POST /main/reads', lines, {
       'content-type': 'application/x-ndjson',
     });
+    // On a busy machine, the first reads can use up the time of the request, and the answer says to ask again.
+    if (answers.some(({ detail }) => detail?.startsWith('the reads before this one took too long')))
+      return this.#readTogether(node);
     assert.deepEqual(
       answers.map(({ value, code }) => value ?? code),
       [this.#likes, this.#likes, this.#gifts, 'unknown-machine'],
