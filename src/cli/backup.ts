@@ -7,8 +7,9 @@ import { isPaxmeshError } from '../../packages/client/src/errors.js';
 import { type BackupSummary, checkDownload } from '../state/snapshot/backup-format.js';
 import { sync, syncDirectory } from '../store/segments/durable-directory.js';
 import { CLIENT_OPTIONS, NotServing, parseCall } from './client.js';
-import { type Command, CommandFailed, print } from './command.js';
+import { type Command, CommandFailed } from './command.js';
 import { holeLine, Progress, sizeOf } from './transfer.js';
+import { print, printError } from '../node/terminal.js';
 
 /** Extra time that a node can be silent, because it sends nothing while it prepares a large state. */
 const PREPARATION_MS = 60_000;
@@ -61,7 +62,7 @@ async function writeOut(open: Source): Promise<void> {
     if (!process.stdout.write(piece)) await once(process.stdout, 'drain');
   });
   process.exitCode = 0;
-  for (const line of missingLines(header)) process.stderr.write(`${line}\n`);
+  for (const line of missingLines(header)) printError(line);
 }
 
 async function save(open: Source, file: string, progress: Progress): Promise<BackupSummary> {

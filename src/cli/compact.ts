@@ -1,7 +1,8 @@
 // `paxmesh compact`. Each node has its own files, so a failed request must never move on to another node.
 import type { RemainingValues } from '../engine/views.js';
 import { CLIENT_OPTIONS, Client, urlsIn } from './client.js';
-import { type Command, CommandFailed, parse, print } from './command.js';
+import { type Command, CommandFailed, parse } from './command.js';
+import { printBlock, printError, printJson } from '../node/terminal.js';
 
 /** A compaction covers all groups, so there is no --group. */
 const { group: _, ...OPTIONS } = CLIENT_OPTIONS;
@@ -22,10 +23,11 @@ beyond the retention's limits; for later ones, it says when to compact again. Ot
       const client = new Client({ ...values, url });
       try {
         const answer = await client.longRequest('POST', '/v1/compaction');
-        print(client.json ? answer : describe(JSON.parse(answer)));
+        if (client.json) printJson(answer);
+        else printBlock(describe(JSON.parse(answer)));
       } catch (error) {
         if (!(error instanceof CommandFailed) || urls.length === 1) throw error;
-        process.stderr.write(`${error.json ?? `paxmesh: ${new URL(url).host}: ${error.message}`}\n`);
+        printError(error.json ?? `paxmesh: ${new URL(url).host}: ${error.message}`);
         failures += 1;
       }
     }
@@ -33,7 +35,7 @@ beyond the retention's limits; for later ones, it says when to compact again. Ot
   },
 };
 
-function describe({ node, remaining = [] }: { node: string; remaining?: readonly RemainingValues[] }): string {
-  const notes = remaining.map(({ group, detail }) => `  group ${group}: ${detail}`);
-  return [`node ${node}: trimmed values and removed groups have left its files`, ...notes].join('\n');
+function describe({ node, remaining = [] }: { node: string; remaining?: readonly RemainingValues[] }): string[] {
+  const notes = remaining.map(({ group, detail }) => `group ${group}: ${detail}`);
+  return [`node ${node}: trimmed values and removed groups have left its files`, ...notes];
 }

@@ -17,10 +17,11 @@ import { readMembers } from '../node/config/parsers.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
 import { checkTarget, createStore, directoryOf } from '../store/open-store.js';
 import { isFull } from '../store/segments/disk.js';
-import { type Command, CommandFailed, parse, print, printable, UsageError } from './command.js';
+import { type Command, CommandFailed, parse, UsageError } from './command.js';
 import { linesOf, nextSteps, viewOf } from './conversion-report.js';
 import { checkStopped, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
+import { print, printBlock } from '../node/terminal.js';
 
 export const convert: Command = {
   usage: ['--node ID --from STORE --store STORE'],
@@ -79,8 +80,8 @@ To convert a backup, use paxmesh restore.`,
       },
     );
     if (values['json'] === true) return print(JSON.stringify({ groups: groups.map(viewOf) }));
-    for (const group of groups) print(linesOf(group).map(printable).join('\n  '));
-    print(nextSteps(target, groups, membership).map(printable).join('\n'));
+    for (const group of groups) printBlock(linesOf(group));
+    print(...nextSteps(target, groups, membership));
   },
 };
 

@@ -2,7 +2,7 @@ import { resolve } from 'node:path';
 import { styleText } from 'node:util';
 import { shellWord } from '../base/shell-word.js';
 import { DEFAULT_DATA } from '../node/config/default-data.js';
-import { type Command, CommandFailed, parse, print, UsageError, wholeNumber } from './command.js';
+import { type Command, CommandFailed, parse, UsageError, wholeNumber } from './command.js';
 import { DevCluster, type DevEvent } from './dev/cluster.js';
 import { nodeSettings, tokenIn } from './dev/node-settings.js';
 import { onParentKilled } from './dev/parent.js';
@@ -52,7 +52,8 @@ environment, such as PAXMESH_TOKENS.`,
       values['json'] === true ? JSON.stringify(event) : textOf(event, tokenIn(settings));
     let hasFailed = false;
     const cluster = new DevCluster({ nodes, port, data, store, settings }, (event) => {
-      if (!hasFailed) print(toText(event));
+      // Not `print`, because these texts have colors. The nodes have already escaped what they report.
+      if (!hasFailed) process.stdout.write(`${toText(event)}\n`);
     });
     const stopped = stopOnSignal(cluster);
     try {

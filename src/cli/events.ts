@@ -4,6 +4,7 @@ import { framesIn } from '../../packages/client/src/event-stream.js';
 import { Retries } from '../../packages/client/src/retries.js';
 import { type Client, inOptions } from './client.js';
 import { CommandFailed } from './command.js';
+import { printError } from '../node/terminal.js';
 
 const RETRY_MS = 500;
 
@@ -13,7 +14,7 @@ const RETRY_MS = 500;
  */
 export async function* follow(client: Client, pathOf: () => string): AsyncGenerator<string, never> {
   let hasAnswered = false;
-  const warn = (reason: string) => process.stderr.write(`paxmesh: ${inOptions(reason)}; still trying\n`);
+  const warn = (reason: string) => printError(`paxmesh: ${inOptions(reason)}; still trying`);
   const retries = new Retries({ hasAnswered: () => hasAnswered, firstMs: 0, warn });
   for (; ; await pause(RETRY_MS)) {
     try {

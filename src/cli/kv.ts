@@ -3,9 +3,10 @@ import { objectMembers } from '../base/json-text.js';
 import type { KvItem } from '../features/keys/schemas.js';
 import type { OptionValues } from '../node/config/arguments.js';
 import { CLIENT_OPTIONS, type Client, parseCall } from './client.js';
-import { type Actions, type Command, chooseAction, oneLine, print, usageOf, wholeNumber } from './command.js';
+import { type Actions, type Command, chooseAction, usageOf, wholeNumber } from './command.js';
 import { contentTypeOf, TEXT } from './content-type.js';
 import { itemsIn } from './instance-line.js';
+import { oneLine, print, printJson, printValue } from '../node/terminal.js';
 
 const PAGE = 1000;
 
@@ -16,9 +17,7 @@ const ACTIONS: Actions<(client: Client, words: readonly string[], values: Option
   get: {
     words: 'KEY',
     async run(client, [key]) {
-      process.stdout.write(await client.bytes(keyPath(client, key)));
-      // Another program must read exactly the value that was put.
-      if (process.stdout.isTTY) print('');
+      printValue(await client.bytes(keyPath(client, key)));
     },
   },
   put: {
@@ -28,7 +27,7 @@ const ACTIONS: Actions<(client: Client, words: readonly string[], values: Option
       const path = keyPath(client, key, ttlMs === undefined ? {} : { ttlMs: String(ttlMs) });
       const type = isText === true ? TEXT : contentTypeOf(body);
       const text = await client.request('PUT', path, body, { 'content-type': type });
-      if (client.json) print(text);
+      if (client.json) printJson(text);
     },
   },
   add: {
@@ -68,7 +67,7 @@ const ACTIONS: Actions<(client: Client, words: readonly string[], values: Option
       const query = new URLSearchParams({ watch: 'true', prefix });
       for await (const event of follow(client, () => client.inGroup(`/kv?${query}`))) {
         const { type, key, reason, id } = JSON.parse(event) as Change;
-        if (client.json) print(oneLine(event));
+        if (client.json) printJson(event);
         else if (type === 'put') print(lineOf(event));
         else if (type === 'delete') print(`${key} ${reason}`);
         if (id !== undefined) query.set('after', id);

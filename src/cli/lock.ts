@@ -3,6 +3,7 @@ import { acquireLock } from '../../packages/client/src/lock.js';
 import { ADDRESS_OPTIONS } from './client.js';
 import { type Command, milliseconds } from './command.js';
 import { parseWithCommand, refuse, runCommand } from './run-command.js';
+import { printError } from '../node/terminal.js';
 
 /** EX_TEMPFAIL: try again later. */
 const NOT_GRANTED = 75;
@@ -37,7 +38,7 @@ everything it has started are stopped. PAXMESH_FENCE is the fence of the lock.`,
       return isPaxmeshError(error, 'lock-held') ? error : refuse(error);
     });
     if (held instanceof PaxmeshError) {
-      process.stderr.write(`paxmesh: the lock ${name} is held by ${held.details['owner']}\n`);
+      printError(`paxmesh: the lock ${name} is held by ${held.details['owner']}`);
       process.exitCode = NOT_GRANTED;
       return;
     }
@@ -45,13 +46,11 @@ everything it has started are stopped. PAXMESH_FENCE is the fence of the lock.`,
       const env = { PAXMESH_FENCE: String(held.fence) };
       process.exitCode = await runCommand(command, { env, lock: held, graceMs: ttlMs * GRACE_SHARE });
       if (held.isHeld) return;
-      process.stderr.write(`paxmesh: ${(held.signal.reason as Error).message}, so ${command[0]} was stopped\n`);
+      printError(`paxmesh: ${(held.signal.reason as Error).message}, so ${command[0]} was stopped`);
     } finally {
       // A failed release must not replace the command's exit status, or a script would repeat work that has succeeded.
       await held.release().catch(({ message }: Error) => {
-        process.stderr.write(
-          `paxmesh: the lock ${name} was not released, so it stays held until it expires: ${message}\n`,
-        );
+        printError(`paxmesh: the lock ${name} was not released, so it stays held until it expires: ${message}`);
       });
     }
   },

@@ -1,7 +1,8 @@
 import type { Request } from '../../packages/client/src/nodes.js';
 import type { MasterView } from '../engine/views.js';
 import { CLIENT_OPTIONS, parseCall, TIMEOUT_OPTION, timeoutQuery } from './client.js';
-import { type Actions, type Command, chooseAction, print, usageOf, wholeNumber } from './command.js';
+import { type Actions, type Command, chooseAction, usageOf, wholeNumber } from './command.js';
+import { print, printJson } from '../node/terminal.js';
 
 type Call = readonly [method: Request['method'], path: string, body?: object];
 
@@ -28,7 +29,7 @@ possible, and lease sets the length of the lease.`,
     const [method, path, body] = run(words[0] ?? '');
     if (method === 'GET') await client.leaveCutOff();
     const text = await client.request(method, client.inGroup(`${path}?${timeoutQuery(values)}`), body);
-    if (client.json) return print(text);
+    if (client.json) return printJson(text);
     print(path.endsWith('preferred') ? preferenceLine(JSON.parse(text)) : masterLine(JSON.parse(text) as MasterView));
   },
 };

@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { CLIENT_OPTIONS, parseCall, TIMEOUT_OPTION, timeoutQuery } from './client.js';
-import { type Command, CommandFailed, print } from './command.js';
+import { type Command, CommandFailed } from './command.js';
 import { contentTypeOf, TEXT } from './content-type.js';
+import { print, printJson } from '../node/terminal.js';
 
 export const propose: Command = {
   usage: ['[VALUE]'],
@@ -37,7 +38,7 @@ stored as JSON, other text as text, and anything else as bytes.`,
       if (!isUnknown || error.json !== null) throw error;
       throw new CommandFailed(`${error.message}; to repeat it safely, add --key ${key}`);
     });
-    if (client.json) return print(text);
+    if (client.json) return printJson(text);
     const answer = JSON.parse(text) as { instanceId: number; index: number; result: unknown };
     print(`committed at instance ${answer.instanceId}, index ${answer.index}; result ${JSON.stringify(answer.result)}`);
   },

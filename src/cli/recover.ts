@@ -19,9 +19,10 @@ import { checkPool, recordCluster } from '../node/pool/new-record.js';
 import { storeCheck } from '../node/store-check.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
 import { createStore, type StoreCheck } from '../store/open-store.js';
-import { type Command, CommandFailed, parse, print, UsageError } from './command.js';
+import { type Command, CommandFailed, parse, UsageError } from './command.js';
 import { checkStopped, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
+import { print, printBlock, printError } from '../node/terminal.js';
 
 const INTERRUPTED = 'paxmesh recover has filled this store only in part; empty it, and run the command again';
 const STILL_RUNNING = 'stop it first, or if it can still serve, add new members to it instead';
@@ -92,7 +93,7 @@ That happens immediately, without a preview, so make sure that --store names the
     else if (groups.length === 0)
       print('nothing to recover: no group of this store has another member, and this node can vote');
     else {
-      for (const each of groups) print(linesOf(each, node, isDone).join('\n  '));
+      for (const each of groups) printBlock(linesOf(each, node, isDone));
       const reason = isGathering(wanted)
         ? "none of these stores has a usable copy; to keep it, add another member's store to --from"
         : 'other servers had it; to keep it, use --from with their stores';
@@ -178,7 +179,7 @@ async function plan(sources: readonly Source[], wanted: Wanted, storeId = ''): P
   const { node: self, url, isCopy } = wanted;
   const atMs = Date.now();
   const optionsOf = () => ({ self, storeId, url, isCopy, newGid: randomBytes(8).toString('hex'), atMs });
-  const skipped = ({ message }: Error) => process.stderr.write(`paxmesh: skipped a copy of ${message}\n`);
+  const skipped = ({ message }: Error) => printError(`paxmesh: skipped a copy of ${message}`);
   const groups = await (isGathering(wanted)
     ? planGathering(sources, optionsOf, skipped)
     : planInPlace(sources[0] as Source, sources.slice(1), wanted.group, optionsOf));
@@ -212,7 +213,7 @@ async function planInPlace(
       if (group === MAIN || only !== null || !(error instanceof NotRecoverable)) throw error;
       // One damaged group must not prevent the recovery of the others.
       const advice = `or remove the group when this node runs: paxmesh groups remove ${nameOf(group)}`;
-      process.stderr.write(`paxmesh: ${error.message}, ${advice}\n`);
+      printError(`paxmesh: ${error.message}, ${advice}`);
       return null;
     });
     if (recovery !== null) plans.push(await gather(source, recovery, others));

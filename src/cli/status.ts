@@ -2,10 +2,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ClusterNode, GroupStatus, MemberView, NodeStatus, ReadyCheck } from '../engine/views.js';
 import { sizeOf } from '../state/retention-advice.js';
 import { CLIENT_OPTIONS, type Client, missingIn, NotServing, parseCall } from './client.js';
-import { type Command, CommandFailed, milliseconds, print, printable } from './command.js';
+import { type Command, CommandFailed, milliseconds } from './command.js';
 import { machineLines } from './machine-lines.js';
 import { memberLine } from './member-line.js';
 import { switchLines, upgradeLines } from './upgrade-lines.js';
+import { print, printError, printJson } from '../node/terminal.js';
 
 const POLL_MS = 500;
 
@@ -32,7 +33,7 @@ immediately if this node cannot serve anyway.`,
     await client.leaveCutOff();
     const isOne = values['group'] !== undefined;
     const text = await client.request('GET', isOne ? client.inGroup('') : '/v1/groups');
-    if (client.json) return print(text);
+    if (client.json) return printJson(text);
     const groups = isOne ? [JSON.parse(text) as GroupStatus] : (JSON.parse(text) as { groups: GroupStatus[] }).groups;
     const node = JSON.parse(await client.request('GET', '/v1/node')) as NodeStatus;
     const nodes = await nodesOf(client);
@@ -45,10 +46,10 @@ immediately if this node cannot serve anyway.`,
     const fullest = withFullestAdvice(groups);
     const warningsOf = (each: GroupStatus) =>
       each.store.warnings.filter((warning) => each === fullest || !LOW_SPACE.test(warning));
-    const brief = (line: string) => printable(fullest === undefined ? line : line.replace(LOW_SPACE, '$1'));
+    const brief = (line: string) => (fullest === undefined ? line : line.replace(LOW_SPACE, '$1'));
     // Skip the warnings about the node's store settings, which don't indicate a new problem.
     for (const warning of new Set(well.flatMap(warningsOf)))
-      if (!node.store.warnings.includes(warning)) print(`  ${printable(warning)}`);
+      if (!node.store.warnings.includes(warning)) print(`  ${warning}`);
     for (const status of groups) {
       const { group, gid, lastChosen, applied, halted, master, members } = status;
       if (well.some((other) => other.group === group)) continue;
@@ -56,7 +57,7 @@ immediately if this node cannot serve anyway.`,
       const missing = missingIn(status);
       if (missing > 0) print(`  OUTDATED: ${node.id} lacks the last ${missing} instances; ask another node, or wait`);
       if (halted !== null) print(`  HALTED: ${halted}`);
-      for (const warning of warningsOf(status)) print(`  ${printable(warning)}`);
+      for (const warning of warningsOf(status)) print(`  ${warning}`);
       print(
         master.node === null ? '  no master' : `  master ${master.node}, lease expires in ${master.expiresInMs} ms`,
       );
@@ -120,7 +121,7 @@ function withFullestAdvice(groups: readonly GroupStatus[]): GroupStatus | undefi
 function heldLogs(groups: readonly GroupStatus[]): readonly string[] {
   const lines = groups.flatMap(({ group, heldBy, keptBytes }) =>
     heldBy
-      ? `group ${group}: streams are filling the store with ${sizeOf(keptBytes)} of log, and the oldest is ${printable(heldBy)}`
+      ? `group ${group}: streams are filling the store with ${sizeOf(keptBytes)} of log, and the oldest is ${heldBy}`
       : [],
   );
   if (lines.length === 0) return [];
@@ -165,7 +166,7 @@ async function untilServing(problemIn: () => Promise<string | null>, waitMs: num
     const reason = await problemIn();
     if (reason === null) return;
     if (performance.now() > until) throw new CommandFailed(`not all nodes can serve: ${reason}`);
-    if (reason !== shown) process.stderr.write(`waiting: ${reason}\n`);
+    if (reason !== shown) printError(`waiting: ${reason}`);
     shown = reason;
   }
 }

@@ -1,6 +1,7 @@
 import type { MadeToken, TokenList } from '../http/schemas/token.js';
 import { CLIENT_OPTIONS, type Client, parseCall, TIMEOUT_OPTION, timeoutQuery } from './client.js';
-import { type Actions, type Command, chooseAction, print, usageOf } from './command.js';
+import { type Actions, type Command, chooseAction, usageOf } from './command.js';
+import { print, printJson } from '../node/terminal.js';
 
 type Run = (client: Client, query: URLSearchParams, name: string, role: string) => Promise<string>;
 
@@ -43,7 +44,7 @@ that group.`,
     if (given[0] === 'add' && values['group'] !== undefined) query.set('group', String(values['group']));
     const [name = ''] = words;
     const text = await run(client, query, name, String(values['role']));
-    if (client.json) return print(text);
+    if (client.json) return printJson(text);
     if (given[0] === 'remove') return print(`removed ${name}`);
     const answer = JSON.parse(text) as MadeToken | TokenList;
     if ('tokens' in answer) for (const token of answer.tokens) print(lineOf(token));

@@ -1,5 +1,6 @@
 // Closes all servers with a node when the process gets a signal to end. Does nothing if the app handles the signal itself.
 import { messageOf } from '../base/message-of.js';
+import { printError } from '../node/terminal.js';
 
 const SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM'];
 
@@ -58,7 +59,7 @@ async function end(signal: NodeJS.Signals): Promise<void> {
   }, REPEATED_MS);
   for (const result of await Promise.allSettled(Array.from(open, (close) => close()))) {
     if (result.status === 'fulfilled') continue;
-    process.stderr.write(`paxmesh: ${messageOf(result.reason)}\n`);
+    printError(`paxmesh: ${messageOf(result.reason)}`);
     process.exitCode = 1;
   }
   process.exit();

@@ -1,5 +1,6 @@
 // Log lines for people. Programs get JSON lines.
 import { styleText } from 'node:util';
+import { printable } from './terminal.js';
 
 /** A line of a node's log. `note` is the name of the event, and further members are its fields. */
 export interface LogEntry {
@@ -15,7 +16,7 @@ export interface LogEntry {
 /** Members that every line has, or that are printed elsewhere. */
 const SKIPPED = new Set(['level', 'time', 'pid', 'hostname', 'msg', 'note', 'detail', 'reason', 'err']);
 
-/** Returns what happened, its fields as `name=value`, and the reason. */
+/** Returns what happened, its fields as `name=value`, and the reason, in one line. */
 export function describeEntry(entry: LogEntry): string {
   const {
     err,
@@ -29,7 +30,7 @@ export function describeEntry(entry: LogEntry): string {
   const fields = Object.entries(entry)
     .filter(([name, value]) => !SKIPPED.has(name) && value !== null)
     .map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`);
-  return [entry.note ?? entry.msg, ...fields].join(' ') + (detail === undefined ? '' : `: ${detail}`);
+  return printable([entry.note ?? entry.msg, ...fields].join(' ') + (detail === undefined ? '' : `: ${detail}`));
 }
 
 interface Destination {

@@ -167,8 +167,8 @@ describe('a client command', () => {
       '/v1/cluster': { nodes: [] },
     });
     const { stdout } = await paxmesh(['status', '--url', url]);
-    assert.deepEqual(stdout.match(/nearly full.*/g), ['nearly full (81%); delete the stream a\\x0ab']);
-    assert.match(stdout, /^group events: streams are filling the store with 3 MB of log, and the oldest is a\\x0ab$/m);
+    assert.deepEqual(stdout.match(/nearly full.*/g), ['nearly full (81%); delete the stream a\\nb']);
+    assert.match(stdout, /^group events: streams are filling the store with 3 MB of log, and the oldest is a\\nb$/m);
   });
 
   test('resets a consumer with an idempotency key, so that a repeated request moves it only once', async () => {

@@ -32,7 +32,7 @@ test('consumers are listed with their lag, and can be reset and deleted', async 
   await run('consumers reset balances --from now');
   assert.deepEqual((await run('consumers')).trimEnd().split('\n'), [
     'NAME      FILTER             LAG',
-    'a\\x0ab    machines log       0 ms',
+    'a\\nb    machines log       0 ms',
     'balances  streams account/*  0 ms',
   ]);
   await run(`consumers reset balances --from ${instanceId}`);
@@ -68,7 +68,7 @@ test('a failing value is shown with its error, and only one that has failed alon
     '',
     'partition 0 of balances fails at revision 1 of account/ada',
     '  value     19.99',
-    '  error     not a whole\\x0anumber',
+    '  error     not a whole\\nnumber',
     '  attempts  2, the last one TIME ago',
   ]);
   await assert.rejects(run('consumers skip balances'), /failing in the partitions 0, 1; choose one with --partition/);
