@@ -1,15 +1,16 @@
 // `paxmesh backup`. A backup only gets its final name once it is complete and verified.
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
 import { open as openFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { isPaxmeshError } from '../../packages/client/src/errors.js';
-import { type BackupSummary, checkDownload } from '../state/snapshot/backup-format.js';
+import { print, printError } from '../node/terminal.js';
+import { type BackupSummary, beginsLikeBackup, checkDownload } from '../state/snapshot/backup-format.js';
 import { sync, syncDirectory } from '../store/segments/durable-directory.js';
 import { CLIENT_OPTIONS, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed } from './command.js';
 import { holeLine, Progress, sizeOf } from './transfer.js';
-import { print, printError } from '../node/terminal.js';
 
 /** Extra time that a node can be silent, because it sends nothing while it prepares a large state. */
 const PREPARATION_MS = 60_000;
@@ -56,6 +57,7 @@ function missingLines({ missing = [], holes }: BackupSummary): readonly string[]
 
 /** If the backup is incomplete, this fails after the last byte, so scripts must check the exit status. */
 async function writeOut(open: Source): Promise<void> {
+  if (process.stdout.isTTY) throw new CommandFailed('a backup is not text; redirect the output, or name a file');
   // If the reader closes the pipe, the process exits immediately with this status (src/cli.ts).
   process.exitCode = 1;
   const header = await receive(open, async (piece) => {
@@ -66,9 +68,11 @@ async function writeOut(open: Source): Promise<void> {
 }
 
 async function save(open: Source, file: string, progress: Progress): Promise<BackupSummary> {
-  // A backup replaces an older one, but must not replace a device such as /dev/null.
+  // A backup replaces an older one, or the empty file of `mktemp`, but nothing else.
   const last = await stat(file).catch(() => null);
   if (last !== null && !last.isFile()) throw new CommandFailed(`${file} is not a regular file`);
+  if (last !== null && last.size > 0 && !(await beginsLikeBackup(createReadStream(file))))
+    throw new CommandFailed(`${file} exists, and is not a backup; choose another name, or delete it`);
   // Two backups with the same name can overlap, and must not write to the same file.
   const partial = `${file}.${randomUUID().slice(0, 8)}.partial`;
   // Only readable by its owner, because it contains everything.

@@ -17,12 +17,12 @@ import { NotRecoverable, planRecovery, type RecoveryOptions } from '../engine/of
 import { describeRange } from '../engine/ranges.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
 import { storeCheck } from '../node/store-check.js';
+import { print, printBlock, printError } from '../node/terminal.js';
 import { MAIN, nameOf } from '../state/system/groups.js';
-import { createStore, type StoreCheck } from '../store/open-store.js';
+import { createStore, isOriginal, type StoreCheck } from '../store/open-store.js';
 import { type Command, CommandFailed, parse, UsageError } from './command.js';
 import { checkStopped, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
-import { print, printBlock, printError } from '../node/terminal.js';
 
 const INTERRUPTED = 'paxmesh recover has filled this store only in part; empty it, and run the command again';
 const STILL_RUNNING = 'stop it first, or if it can still serve, add new members to it instead';
@@ -55,7 +55,7 @@ If groups are on some of the servers only, --from collects them from the stores 
 empty one. With --group, only that group continues alone, and the rest of the cluster keeps running.
 
 With --copy, it turns a copy of a node's store into a cluster of its own, while the original keeps running.
-That happens immediately, without a preview, so make sure that --store names the copy.`,
+That needs --store, and without --confirm, it only prints what it would do.`,
   options: {
     ...STORE_OPTIONS,
     'url-advertised': { type: 'string', value: 'URL', help: 'the new http://host:port of the node, if it has moved' },
@@ -67,13 +67,14 @@ That happens immediately, without a preview, so make sure that --store names the
     },
     group: { type: 'string', value: 'NAME', help: 'the group that has lost its majority, if main has not' },
     copy: { type: 'boolean', default: false, help: 'the store is a copy; the original cluster is left alone' },
+    confirm: { type: 'string', value: 'ID', help: 'for --copy: repeat the id of the node, to do it' },
     'yes-lose-data': { type: 'boolean', default: false, help: 'do it' },
     'allow-unsafe-store': { type: 'boolean', default: false, help: 'accept a store that can lose acknowledged writes' },
   },
   examples: [
     'paxmesh recover --node a --store embedded:/var/lib/paxmesh/store',
     'paxmesh recover --node a --store embedded:new --from embedded:old/a,embedded:old/d',
-    'paxmesh recover --copy --node a --store embedded:copy --url-advertised http://10.1.0.1:7001',
+    'paxmesh recover --copy --node a --store embedded:copy --url-advertised http://10.1.0.1:7001 --confirm a',
   ],
 
   async run(args) {
@@ -82,12 +83,14 @@ That happens immediately, without a preview, so make sure that --store names the
     const { node, isCopy, from } = wanted;
     const own = isGathering(wanted) ? [] : [{ node, address: wanted.store, name: `the store of ${node}` }];
     const planned = await reading([...own, ...from], checkOf, (sources) => plan(sources, wanted));
-    if (!isCopy)
+    if (isCopy) for (const store of own) await mustBeCopy(store);
+    else
       await checkStopped(
         planned.groups.map(({ recovery }) => recovery),
         STILL_RUNNING,
       );
-    const isDone = (isCopy || values['yes-lose-data'] === true) && planned.groups.length > 0;
+    const isDone =
+      (isCopy ? values['confirm'] === node : values['yes-lose-data'] === true) && planned.groups.length > 0;
     const { groups, missing } = isDone ? await apply(wanted, values['allow-unsafe-store'] === true) : planned;
     if (values['json'] === true) print(JSON.stringify({ done: isDone, groups: groups.map(viewOf), missing }));
     else if (groups.length === 0)
@@ -99,7 +102,8 @@ That happens immediately, without a preview, so make sure that --store names the
         : 'other servers had it; to keep it, use --from with their stores';
       for (const name of missing) print(`group ${name}: MISSING, because ${reason}`);
     }
-    if (groups.length > 0 && !isDone) throw new CommandFailed('nothing was changed; add --yes-lose-data to do it');
+    if (groups.length > 0 && !isDone)
+      throw new CommandFailed(`nothing was changed; add ${isCopy ? `--confirm ${node}` : '--yes-lose-data'} to do it`);
   },
 };
 
@@ -113,9 +117,22 @@ function wantedIn({ values, lists }: Omit<ReturnType<typeof parse>, 'words'>): W
   if (group !== null && (isCopy || url !== null))
     throw new UsageError('--group cannot be combined with --copy or --url-advertised');
   const settings = readStoreSettings(values, true);
+  if (isCopy && values['store'] === undefined)
+    throw new UsageError("--copy needs --store with the copy, because PAXMESH_STORE might be a member's own store");
+  const { confirm } = values;
+  if (confirm !== undefined && !isCopy) throw new UsageError('--confirm is only for --copy');
+  if (confirm !== undefined && confirm !== settings.node)
+    throw new UsageError(`--confirm must repeat the node, ${settings.node}`);
   const isOwn = ({ node, address }: StoreAddress) => node === settings.node && address === settings.store;
   const from = storesIn(lists['from'] ?? [], settings.node).filter((each) => group === null || !isOwn(each));
   return { ...settings, url, isCopy, group, from };
+}
+
+/** The node would leave its cluster, and both would accept writes under the same address. */
+async function mustBeCopy({ node, address, name }: StoreAddress): Promise<void> {
+  if (!(await isOriginal(address, node))) return;
+  const advice = address.startsWith('redis') ? 'start a copy of its Redis at another address' : 'copy its directory';
+  throw new CommandFailed(`${name} is no copy, because a node has used it in this place; ${advice}, and name that`);
 }
 
 function checkOf({ node, address }: Pick<StoreAddress, 'node' | 'address'>): StoreCheck {

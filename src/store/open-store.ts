@@ -67,6 +67,17 @@ export async function checkTarget(
   if (found !== null) await mustBeEmpty(store);
 }
 
+/** Returns whether a node has used this very store, and not one that it was copied from. Changes nothing. */
+export async function isOriginal(url: string, node: NodeId): Promise<boolean> {
+  const disk = await diskAt(url, { node, allowUnsafe: true });
+  try {
+    await disk.inspect();
+    return (await disk.isOriginal?.()) === true;
+  } finally {
+    await disk.unlock();
+  }
+}
+
 /** Returns the absolute path of an embedded store, or null for another kind. */
 export function directoryOf(url: string): string | null {
   return url.startsWith('embedded:') ? resolve(url.slice('embedded:'.length)) : null;

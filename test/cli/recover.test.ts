@@ -43,6 +43,8 @@ test('recover turns a copy into a cluster of its own while the members run', asy
   const url = `http://127.0.0.1:${port + 2}`;
   const store = `embedded:${copy}`;
   const options = ['--copy', '--node', 'a', '--store', store, '--url-advertised', url, '--json'];
+  assert.match((await command(['recover', ...options])).stderr, /nothing was changed; add --confirm a/);
+  options.push('--confirm', 'a');
   const { stdout, stderr } = await command(['recover', ...options]);
   assert.equal(stderr, '');
   const { done, groups } = JSON.parse(stdout) as { done: boolean; groups: { gid: string; gidBefore: string }[] };
@@ -65,6 +67,14 @@ test('recover turns a copy into a cluster of its own while the members run', asy
 async function recoverA(): Promise<string> {
   return (await command(['recover', '--node', 'a', '--store', `embedded:${join(directory, 'a')}`])).stderr;
 }
+
+test("recover --copy leaves a member's own store alone", async () => {
+  await apps.get('a')?.close();
+  const store = `embedded:${join(directory, 'a')}`;
+  const args = ['recover', '--copy', '--node', 'a', '--confirm', 'a'];
+  assert.match((await command(args, { env: { PAXMESH_STORE: store } })).stderr, /--copy needs --store/);
+  assert.match((await command([...args, '--store', store])).stderr, /the store of a is no copy/);
+});
 
 test('recover refuses while a member runs in another app', async () => {
   await apps.get('a')?.close();

@@ -8,7 +8,7 @@ import { after, before, describe, test } from 'node:test';
 import { Redis } from 'ioredis';
 import { StoreFenced, StoreUnusable } from '../../src/engine/errors.js';
 import type { LogStore } from '../../src/engine/log-store.js';
-import { createStore, type StoreOptions } from '../../src/store/open-store.js';
+import { createStore, isOriginal, type StoreOptions } from '../../src/store/open-store.js';
 import { one, record } from '../../src/testing/conformance/log-store-world.js';
 import { RedisServer } from '../redis-server.js';
 
@@ -93,6 +93,7 @@ describe('redis: the owner of a store', () => {
       const store = await open(address);
       assert.equal(store.canMove, canMove);
       await store.close();
+      assert.equal(await isOriginal(address, 'a'), canMove);
     }
   });
 
