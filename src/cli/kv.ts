@@ -1,12 +1,11 @@
-import { readFileSync } from 'node:fs';
 import { objectMembers } from '../base/json-text.js';
 import type { KvItem } from '../features/keys/schemas.js';
 import type { OptionValues } from '../node/config/arguments.js';
-import { CLIENT_OPTIONS, type Client, parseCall } from './client.js';
-import { type Actions, type Command, chooseAction, usageOf, wholeNumber } from './command.js';
-import { contentTypeOf, TEXT } from './content-type.js';
-import { itemsIn } from './instance-line.js';
 import { oneLine, print, printJson, printValue } from '../node/terminal.js';
+import { CLIENT_OPTIONS, type Client, parseCall } from './client.js';
+import { type Actions, type Command, checkOptions, chooseAction, usageOf, wholeNumber } from './command.js';
+import { itemsIn } from './instance-line.js';
+import { readValue, VALUE_OPTIONS } from './value.js';
 
 const PAGE = 1000;
 
@@ -22,16 +21,18 @@ const ACTIONS: Actions<(client: Client, words: readonly string[], values: Option
   },
   put: {
     words: 'KEY [VALUE]',
-    async run(client, [key, value], { text: isText, 'ttl-ms': ttlMs }) {
-      const body = value === undefined ? readFileSync(0) : Buffer.from(value);
+    options: ['text', 'bytes', 'ttl-ms'],
+    async run(client, [key, value], values) {
+      const { body, type } = readValue(value, values);
+      const { 'ttl-ms': ttlMs } = values;
       const path = keyPath(client, key, ttlMs === undefined ? {} : { ttlMs: String(ttlMs) });
-      const type = isText === true ? TEXT : contentTypeOf(body);
       const text = await client.request('PUT', path, body, { 'content-type': type });
       if (client.json) printJson(text);
     },
   },
   add: {
     words: 'KEY N',
+    options: ['min', 'max', 'ttl-ms'],
     async run(client, [key, number], { min, max, 'ttl-ms': ttlMs }) {
       const body = {
         add: wholeNumber('N', number),
@@ -82,7 +83,7 @@ export const kv: Command = {
 if there is no VALUE. add adds a whole number, which can be negative, and prints the sum. list
 prints the keys that begin with PREFIX, and watch then also prints every change until Ctrl-C.`,
   options: {
-    text: { type: 'boolean', help: 'for put: store it as text, even if it looks like JSON' },
+    ...VALUE_OPTIONS,
     'ttl-ms': { type: 'string', value: 'MS', help: 'for put and add: remove the new key after this time' },
     max: { type: 'string', value: 'N', help: 'for add: the highest sum allowed' },
     min: { type: 'string', value: 'N', help: 'for add with a negative number: the lowest sum allowed' },
@@ -93,6 +94,7 @@ prints the keys that begin with PREFIX, and watch then also prints every change 
   async run(args) {
     const { client, values, words: given } = parseCall(args, this.options, 3);
     const { run, words } = chooseAction('kv', ACTIONS, given);
+    checkOptions('kv', ACTIONS, given, values);
     await run(client, words, values);
   },
 };

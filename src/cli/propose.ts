@@ -1,9 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { print, printJson } from '../node/terminal.js';
 import { CLIENT_OPTIONS, parseCall, TIMEOUT_OPTION, timeoutQuery } from './client.js';
 import { type Command, CommandFailed } from './command.js';
-import { contentTypeOf, TEXT } from './content-type.js';
-import { print, printJson } from '../node/terminal.js';
+import { readValue, VALUE_OPTIONS } from './value.js';
 
 export const propose: Command = {
   usage: ['[VALUE]'],
@@ -11,11 +10,11 @@ export const propose: Command = {
 stored as JSON, other text as text, and anything else as bytes.`,
   options: {
     machine: { type: 'string', value: 'NAME', help: 'the state machine that applies it (default log)' },
-    text: { type: 'boolean', help: 'store it as text, even if it is JSON' },
+    ...VALUE_OPTIONS,
     key: {
       type: 'string',
       value: 'KEY',
-      help: 'idempotency key: the value is committed once, however often you repeat this',
+      help: 'idempotency key: if you repeat this within ten minutes, the value is committed once',
     },
     ...TIMEOUT_OPTION,
     ...CLIENT_OPTIONS,
@@ -24,11 +23,10 @@ stored as JSON, other text as text, and anything else as bytes.`,
 
   async run(args) {
     const { client, values, words } = parseCall(args, this.options, 1);
-    const [given] = words;
-    const body = given === undefined ? readFileSync(0) : Buffer.from(given);
+    const { body, type } = readValue(words[0], values);
     const key = String(values['key'] ?? randomUUID());
     const headers = {
-      'content-type': values['text'] === true ? TEXT : contentTypeOf(body),
+      'content-type': type,
       'idempotency-key': key,
       ...(values['machine'] === undefined ? {} : { 'paxmesh-machine': String(values['machine']) }),
     };

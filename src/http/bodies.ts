@@ -1,9 +1,17 @@
 // Bodies of requests. They arrive as bytes, because Fastify's parsers would change them, and each operation says how it receives its own.
-import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { jsonScan, MalformedJson, parseJson } from '../base/json-text.js';
+import { parseJson } from '../base/json-text.js';
+import {
+  BYTES_TYPE,
+  encodingFault,
+  guessType,
+  isUtf16,
+  JSON_TYPE,
+  UnclearBytes,
+  withoutMark,
+} from '../base/typed-bytes.js';
 import { ANSWER_MICROS, type WorkBudget } from '../engine/loop/work-budget.js';
 import { whenClosed } from './http-socket.js';
 import { LINES_TYPE } from './schemas/batch.js';
@@ -26,7 +34,6 @@ declare module 'fastify' {
 /** Returns what the handler gets as the body of its request, or a promise of it. Throws the refusal. */
 export type Receive = (body: Buffer, headers: IncomingHttpHeaders, budget: WorkBudget) => unknown;
 
-const JSON_TYPE = 'application/json';
 // `curl -d` declares every body as a form.
 const FORM = /^application\/x-www-form-urlencoded\s*(;|$)/i;
 const JSON_OR_FORM = /^application\/(json|x-www-form-urlencoded)\s*(;|$)/i;
@@ -150,11 +157,19 @@ function takeTurns(app: FastifyInstance): void {
 export const smallJson: Receive = (body, { 'content-type': type = '' }) => {
   if (body.length === 0) return undefined;
   if (!JSON_OR_FORM.test(type)) throw new PaxmeshError('unsupported-encoding', 'send the body as application/json');
+  const json = jsonText(body);
   try {
-    return parseJson(body);
-  } catch {
-    throw invalidRequest('the body is not well-formed JSON');
+    return parseJson(json);
+  } catch (error) {
+    throw invalidRequest(`the body is ${(error as Error).message}`);
   }
+};
+
+/** JSON with values in it, which its route scans itself. */
+export const jsonText = (body: Buffer): Buffer => {
+  const fault = encodingFault(body);
+  if (fault !== null) throw invalidRequest(`the body ${fault}`);
+  return withoutMark(body);
 };
 
 /** Values, which are kept byte for byte. */
@@ -167,18 +182,20 @@ export const anything: Receive = (body, headers, budget) => {
 };
 
 export const lines: Receive = (body, { 'content-type': type = '' }) => {
-  if (LINES_OR_FORM.test(type)) return body;
-  throw new PaxmeshError('unsupported-encoding', `send lines of JSON as ${LINES_TYPE}`);
+  if (!LINES_OR_FORM.test(type)) throw new PaxmeshError('unsupported-encoding', `send lines of JSON as ${LINES_TYPE}`);
+  // Other faults of the encoding only fail their own line.
+  if (isUtf16(body)) throw invalidRequest(`the body ${encodingFault(body)}`);
+  return body;
 };
 
 async function typeOf(body: Buffer, budget: WorkBudget): Promise<string> {
-  if (!isUtf8(body)) return 'application/octet-stream';
   try {
-    await budget.finish(jsonScan(body));
-    return JSON_TYPE;
+    return await budget.finish(guessType(body));
   } catch (error) {
-    if (error instanceof MalformedJson) return 'text/plain; charset=utf-8';
-    throw error;
+    if (!(error instanceof UnclearBytes)) throw error;
+    throw invalidRequest(
+      `the body ${error.message}; fix that, or send Content-Type: text/plain or ${BYTES_TYPE} to store it as it is`,
+    );
   }
 }
 

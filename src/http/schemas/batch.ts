@@ -9,6 +9,7 @@ import {
   type Scan,
   type Slice,
 } from '../../base/json-text.js';
+import { withoutMark } from '../../base/typed-bytes.js';
 import type { WorkBudget } from '../../engine/loop/work-budget.js';
 import { commandBytesMaxFor } from '../../state/value-limit.js';
 import { faultOf, invalidRequest, PaxmeshError } from './problem.js';
@@ -48,7 +49,9 @@ export function* linesOf(body: Buffer, what: string): Scan<readonly Buffer[]> {
     }
     const feed = body.indexOf(0x0a, at);
     const end = feed < 0 ? body.length : feed;
-    lines.push(body.subarray(at, body[end - 1] === 0x0d ? end - 1 : end));
+    // Files that were joined with `cat` have byte order marks in the middle.
+    const line = withoutMark(body.subarray(at, body[end - 1] === 0x0d ? end - 1 : end));
+    if (line.length > 0) lines.push(line);
     at = end;
   }
   return lines;
