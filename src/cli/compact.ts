@@ -1,8 +1,8 @@
 // `paxmesh compact`. Each node has its own files, so a failed request must never move on to another node.
 import type { RemainingValues } from '../engine/views.js';
+import { printBlock, printError, printJson } from '../node/terminal.js';
 import { CLIENT_OPTIONS, Client, urlsIn } from './client.js';
 import { type Command, CommandFailed, parse } from './command.js';
-import { printBlock, printError, printJson } from '../node/terminal.js';
 
 /** A compaction covers all groups, so there is no --group. */
 const { group: _, ...OPTIONS } = CLIENT_OPTIONS;

@@ -15,13 +15,13 @@ import {
 } from '../migrations/unnumbered/stores.js';
 import { readMembers } from '../node/config/parsers.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
+import { print, printBlock } from '../node/terminal.js';
 import { checkTarget, createStore, directoryOf } from '../store/open-store.js';
 import { isFull } from '../store/segments/disk.js';
 import { type Command, CommandFailed, parse, UsageError } from './command.js';
 import { linesOf, nextSteps, viewOf } from './conversion-report.js';
 import { checkStopped, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
-import { print, printBlock } from '../node/terminal.js';
 
 export const convert: Command = {
   usage: ['--node ID --from STORE --store STORE'],

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { styleText } from 'node:util';
 import { shellWord } from '../base/shell-word.js';
+import { cleanPath } from '../node/config/clean.js';
 import { DEFAULT_DATA } from '../node/config/default-data.js';
 import { type Command, CommandFailed, parse, UsageError, wholeNumber } from './command.js';
 import { DevCluster, type DevEvent } from './dev/cluster.js';
@@ -40,13 +41,13 @@ environment, such as PAXMESH_TOKENS.`,
     const { values } = parse(args, this.options);
     const nodes = wholeNumber('--nodes', values['nodes'], 1, NODES_MAX);
     const port = wholeNumber('--port', values['port'], 1, 65_535 - NODES_MAX);
-    const [data, store] = [String(values['data']), String(values['store'])];
+    const [data, store] = [cleanPath(String(values['data'])), String(values['store'])];
     if (store !== 'embedded' && store !== 'redis')
       throw new UsageError(`--store must be embedded or redis, not ${store}`);
     const settings = {
       ...nodeSettings(process.env),
       ...(typeof values['groups'] === 'string' ? { PAXMESH_GROUPS: values['groups'] } : {}),
-      ...(typeof values['machines'] === 'string' ? { PAXMESH_MACHINES: resolve(values['machines']) } : {}),
+      ...(typeof values['machines'] === 'string' ? { PAXMESH_MACHINES: resolve(cleanPath(values['machines'])) } : {}),
     };
     const toText = (event: DevEvent): string =>
       values['json'] === true ? JSON.stringify(event) : textOf(event, tokenIn(settings));

@@ -2,9 +2,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { newHistory } from '../../packages/client/src/errors.js';
 import { framesIn } from '../../packages/client/src/event-stream.js';
 import { Retries } from '../../packages/client/src/retries.js';
+import { printError } from '../node/terminal.js';
 import { type Client, inOptions } from './client.js';
 import { CommandFailed } from './command.js';
-import { printError } from '../node/terminal.js';
 
 const RETRY_MS = 500;
 

@@ -1,9 +1,9 @@
 import { isPaxmeshError, PaxmeshError } from '../../packages/client/src/errors.js';
 import { acquireLock } from '../../packages/client/src/lock.js';
+import { printError } from '../node/terminal.js';
 import { ADDRESS_OPTIONS } from './client.js';
 import { type Command, milliseconds } from './command.js';
 import { parseWithCommand, refuse, runCommand } from './run-command.js';
-import { printError } from '../node/terminal.js';
 
 /** EX_TEMPFAIL: try again later. */
 const NOT_GRANTED = 75;

@@ -1,8 +1,8 @@
 import type { Request } from '../../packages/client/src/nodes.js';
 import type { MasterView } from '../engine/views.js';
+import { print, printJson } from '../node/terminal.js';
 import { CLIENT_OPTIONS, parseCall, TIMEOUT_OPTION, timeoutQuery } from './client.js';
 import { type Actions, type Command, chooseAction, usageOf, wholeNumber } from './command.js';
-import { print, printJson } from '../node/terminal.js';
 
 type Call = readonly [method: Request['method'], path: string, body?: object];
 

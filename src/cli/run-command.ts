@@ -11,7 +11,7 @@ import { PaxmeshError } from '../../packages/client/src/errors.js';
 import type { Lock } from '../../packages/client/src/lock.js';
 import type { Requests } from '../../packages/client/src/requests.js';
 import type { OptionValues } from '../node/config/arguments.js';
-import { urlsIn } from './client.js';
+import { tokenIn, urlsIn } from './client.js';
 import { CommandFailed, type Options, parse, UsageError } from './command.js';
 
 export interface GivenCommand {
@@ -30,8 +30,11 @@ export function parseWithCommand(args: readonly string[], options: Options): Giv
   if (name === undefined || others.length > 0 || command.length === 0) {
     throw new UsageError('expected NAME -- COMMAND, with -- before the command');
   }
-  const text = (option: string): string | undefined => values[option] as string | undefined;
-  const requests = connect({ urls: urlsIn(values), token: text('token'), group: text('group') });
+  const requests = connect({
+    urls: urlsIn(values),
+    token: tokenIn(values),
+    group: values['group'] as string | undefined,
+  });
   return { name, values, command, requests };
 }
 

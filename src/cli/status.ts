@@ -1,12 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ClusterNode, GroupStatus, MemberView, NodeStatus, ReadyCheck } from '../engine/views.js';
+import { print, printError, printJson } from '../node/terminal.js';
 import { sizeOf } from '../state/retention-advice.js';
 import { CLIENT_OPTIONS, type Client, missingIn, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed, milliseconds } from './command.js';
 import { machineLines } from './machine-lines.js';
 import { memberLine } from './member-line.js';
 import { switchLines, upgradeLines } from './upgrade-lines.js';
-import { print, printError, printJson } from '../node/terminal.js';
 
 const POLL_MS = 500;
 

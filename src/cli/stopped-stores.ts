@@ -4,6 +4,7 @@ import type { LogStore } from '../engine/log-store.js';
 import type { Source } from '../engine/offline/gather-groups.js';
 import type { GroupRecovery } from '../engine/offline/recover-group.js';
 import { mustNotBeHalfConverted } from '../migrations/unnumbered/stores.js';
+import { cleanStore } from '../node/config/clean.js';
 import { nodeAt } from '../node/discovery.js';
 import { createStore, directoryOf, type StoreCheck } from '../store/open-store.js';
 import { CommandFailed, UsageError } from './command.js';
@@ -21,7 +22,8 @@ export function storesIn(from: readonly string[], node: NodeId): readonly StoreA
   return from
     .flatMap((stores) => stores.split(','))
     .map((given, at) => {
-      const [, owner, address = given] = /^([\w-]+)=(.+)$/.exec(given) ?? [];
+      const [, owner, text = given] = /^\s*([\w-]+)=(.+)$/s.exec(given) ?? [];
+      const address = cleanStore(text);
       const name = `store ${at + 1} of --from`;
       const directory = directoryOf(address);
       if (directory === null && !address.startsWith('redis'))

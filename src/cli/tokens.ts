@@ -1,7 +1,7 @@
 import type { MadeToken, TokenList } from '../http/schemas/token.js';
+import { print, printJson } from '../node/terminal.js';
 import { CLIENT_OPTIONS, type Client, parseCall, TIMEOUT_OPTION, timeoutQuery } from './client.js';
 import { type Actions, type Command, chooseAction, usageOf } from './command.js';
-import { print, printJson } from '../node/terminal.js';
 
 type Run = (client: Client, query: URLSearchParams, name: string, role: string) => Promise<string>;
 

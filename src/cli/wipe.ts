@@ -1,6 +1,6 @@
+import { print } from '../node/terminal.js';
 import { type Command, CommandFailed, parse, UsageError } from './command.js';
 import { readStoreSettings, STORE_OPTIONS } from './store-settings.js';
-import { print } from '../node/terminal.js';
 
 export const wipe: Command = {
   usage: [''],

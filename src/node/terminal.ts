@@ -34,10 +34,21 @@ export function oneLine(json: string): string {
 /** Prints a stored value. Another program gets exactly its bytes, and a terminal keeps only its line ends and tabs. */
 export function printValue(bytes: Uint8Array): void {
   if (!process.stdout.isTTY) process.stdout.write(bytes);
-  else process.stdout.write(`${Buffer.from(bytes).toString().replaceAll('\r\n', '\n').replace(/[^\n\t]+/g, printable)}\n`);
+  else
+    process.stdout.write(
+      `${Buffer.from(bytes)
+        .toString()
+        .replaceAll('\r\n', '\n')
+        .replace(/[^\n\t]+/g, printable)}\n`,
+    );
 }
 
 /** Prints to standard error. Further lines of a message are indented, so that none can pass for a message of its own. */
 export function printError(message: string): void {
-  process.stderr.write(`${message.split(/\n {0,2}/).map(printable).join('\n  ')}\n`);
+  process.stderr.write(
+    `${message
+      .split(/\n {0,2}/)
+      .map(printable)
+      .join('\n  ')}\n`,
+  );
 }

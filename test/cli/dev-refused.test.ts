@@ -1,6 +1,8 @@
 // only in test:all
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { paxmesh } from '../cluster/command.js';
 import { freePorts } from '../free-port.js';
@@ -28,10 +30,15 @@ import { createServer } from 'node:http';
 import { attach } from '${import.meta.resolve('../../src/index.js')}';
 const node = await attach(createServer());
 await node.close();`;
-  const app = ['--input-type=module', '--eval', program];
+  const app = ['app.mjs'];
   const afterApp = scratchDirectory();
   const afterDev = scratchDirectory();
-  execFileSync(process.execPath, app, { cwd: afterApp });
+  for (const project of [afterApp, afterDev]) {
+    writeFileSync(join(project, 'package.json'), '{}');
+    writeFileSync(join(project, 'app.mjs'), program);
+  }
+  const first = spawnSync(process.execPath, app, { cwd: afterApp, encoding: 'utf8' });
+  assert.match(first.stderr, /new-store: the store in \/.*\/\.paxmesh\/a is empty, so this node founds a new cluster/);
   const port = String(await freePorts(2));
   const dev = ['dev', '--nodes', '1', '--port', port, '--machines', '/none/seats.js'];
   const { stderr } = await paxmesh(dev, { cwd: afterApp });
@@ -39,5 +46,8 @@ await node.close();`;
 
   await paxmesh(dev, { cwd: afterDev });
   const refused = spawnSync(process.execPath, app, { cwd: afterDev, encoding: 'utf8' });
-  assert.match(refused.stderr, /ConfigError: the folder \.paxmesh has the data of paxmesh dev; set the option store/);
+  assert.match(
+    refused.stderr,
+    /ConfigError: paxmesh: the folder .*\.paxmesh has the data of paxmesh dev; set the option store/,
+  );
 });

@@ -86,5 +86,5 @@ test("a consumer's start can't be more than an hour ahead", async () => {
   const create = (aheadMs: number) =>
     send('PUT', 'consumers/c', JSON.stringify({ streamPrefix: 's', from: new Date(Date.now() + aheadMs) }));
   assert.match((await create(3_700_000)).json().detail, /is in the future, so the consumer would skip/);
-  assert.equal((await create(3_000_000)).statusCode, 201);
+  assert.equal((await create(3_000_000)).statusCode, 204);
 });

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { BackupOptions } from '../../src/engine/admin/backup.js';
 import { PaxmeshError } from '../../src/engine/errors.js';
-import { readTokens } from '../../src/node/config/parsers.js';
+import { readTokens } from '../../src/node/config/secrets.js';
 import { type ServedNode, serveNode } from './served-node.js';
 
 describe('a backup over HTTP', () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect } from 'node:net';
 import { after, before, test } from 'node:test';
-import { readTokens } from '../../src/node/config/parsers.js';
+import { readTokens } from '../../src/node/config/secrets.js';
 import { type ServedNode, serveNode } from './served-node.js';
 
 /** More than the buffers of two sockets hold. */

@@ -47,6 +47,18 @@ export function checkName(name: unknown): void {
   throw new PaxmeshError('invalid-request', `the name must be text, not ${name === '' ? 'empty' : typeof name}`);
 }
 
+/** Throws invalid-request for a token that no node can have. It's never altered. Headers can only contain visible ASCII. */
+export function checkToken(token: string | undefined): string | undefined {
+  const text = token ?? '';
+  if (/^[\x21-\x7e]*$/.test(text) && !/^(["']).*\1$/.test(text)) return token;
+  const found = /^["']/.test(text)
+    ? 'has quotes around it'
+    : /\s/.test(text)
+      ? 'contains a space or a line end'
+      : 'contains a character that is not visible ASCII, such as a long dash';
+  throw new PaxmeshError('invalid-request', `the token ${found}; correct it where you have saved it`);
+}
+
 /** Removes the password from an invalid URL, for error messages. */
 export function withoutPassword(address: string): string {
   return address.replace(/^.*@/s, '…@');

@@ -1,4 +1,5 @@
 // The nodes inherit the settings in the environment of `paxmesh dev`, except for those that it chooses itself.
+import { variablesIn } from '../../node/config/clean.js';
 import { CLIENT_VARIABLES, isServiceLink } from '../../node/config/config.js';
 import { CommandFailed } from '../command.js';
 
@@ -21,8 +22,8 @@ const CHOSEN: Readonly<Record<string, string>> = {
 /** Returns the settings for all nodes. Throws CommandFailed for settings that have no effect here. */
 export function nodeSettings(env: NodeJS.ProcessEnv): NodeSettings {
   const settings: Record<string, string> = {};
-  for (const [name, value = ''] of Object.entries(env)) {
-    if (!name.startsWith('PAXMESH_') || value === '' || CLIENT_VARIABLES.includes(name)) continue;
+  for (const [name, value] of variablesIn(env)) {
+    if (value.trim() === '' || CLIENT_VARIABLES.includes(name)) continue;
     if (isServiceLink(name, value)) continue;
     const why = CHOSEN[name];
     if (why !== undefined) throw new CommandFailed(`paxmesh dev does not support ${name}: ${why}`);
@@ -33,7 +34,7 @@ export function nodeSettings(env: NodeJS.ProcessEnv): NodeSettings {
 
 /** Returns a token that may write, or null when there is none. */
 export function tokenIn({ PAXMESH_TOKENS: tokens = '' }: NodeSettings): string | null {
-  const all = tokens.split(',').map((token) => token.trim().split(':'));
+  const all = tokens.split(/[,\n]/).map((token) => token.trim().split(':'));
   return (
     all
       .find(([, role]) => role === 'admin' || role === 'write')

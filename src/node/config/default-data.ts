@@ -9,8 +9,8 @@ export const DEFAULT_DATA = '.paxmesh';
 export const devFile = (data: string, store: string): string => join(data, `dev-${store}.json`);
 
 /** Throws if an app would use the data of `paxmesh dev` by default, and then wait for its other nodes. */
-export function refuseDevData(): void {
-  if (!existsSync(devFile(DEFAULT_DATA, 'embedded'))) return;
-  const advice = "set the option store to another one, such as 'embedded:data'";
-  throw new ConfigError(`the folder ${DEFAULT_DATA} has the data of paxmesh dev; ${advice}`);
+export function refuseDevData(data: string): void {
+  if (!existsSync(devFile(data, 'embedded'))) return;
+  const advice = "set PAXMESH_STORE to another one, such as 'embedded:data'";
+  throw new ConfigError(`the folder ${data} has the data of paxmesh dev; ${advice}`);
 }
