@@ -1,3 +1,5 @@
+import { printable } from './printable.js';
+
 const { process } = globalThis as {
   readonly process?: {
     readonly pid?: number;
@@ -37,9 +39,9 @@ export const clock = {
 };
 
 /** Prints a warning about background work, which has no caller to return an error to. */
-export function warn(...parts: readonly unknown[]): void {
+export function warn(line: string): void {
   // biome-ignore lint/suspicious/noConsole: the client has no logger.
-  console.warn(...parts);
+  console.warn(printable(line));
 }
 
 /** Shows others who holds a lock: the machine and the process, if the platform knows them. */
