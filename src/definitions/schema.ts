@@ -1,12 +1,25 @@
 // Checks a caller's command against a definition.
 import type { AnyMachine, SchemaIssue } from '../../packages/client/src/define-machine.js';
 import { isPaxmeshError } from '../../packages/client/src/errors.js';
-import { checkJson } from '../../packages/client/src/value.js';
+import { roundingProblem } from '../../packages/client/src/parse-json.js';
+import { checkForMachine, stringifyForMachine } from '../../packages/client/src/stringify-json.js';
+import { asBuffer } from '../base/bytes.js';
 import { PaxmeshError } from '../engine/errors.js';
-import { WrongReturn } from '../state/state-machine.js';
+import { type Draft, WrongReturn } from '../state/state-machine.js';
 import { type AnyHandlers, typeProblem } from './handlers.js';
 
 const ISSUES_MAX = 10;
+
+/** Throws invalid-request if parsing a caller's command would round one of its numbers. */
+export function checkNumbers(machine: string, { encoding, bytes }: Draft): void {
+  const problem = encoding === 'json' ? roundingProblem(asBuffer(bytes).toString()) : null;
+  if (problem !== null) throw invalid(`machine ${machine} does not accept the command (${problem})`);
+}
+
+/** Returns the draft of a command that `accepted` has returned. */
+export function draftOfAccepted(command: unknown): Draft {
+  return { encoding: 'json', bytes: Buffer.from(stringifyForMachine(command)) };
+}
 
 /** Returns the command for the log. Throws invalid-request, and machine-failed if the schema itself is at fault. */
 export function accepted(definition: AnyMachine, sent: unknown, advice = ''): unknown {
@@ -34,7 +47,7 @@ function validated({ name, schema }: AnyMachine, value: unknown): { value?: unkn
     }
     if (result.issues !== undefined)
       return { issues: result.issues.length > 0 ? result.issues : [{ message: 'invalid' }] };
-    checkJson(result.value);
+    checkForMachine(result.value);
     return { value: result.value };
   } catch (cause) {
     const detail = `the schema of machine ${name} failed: ${(cause as Error).message}`;

@@ -101,7 +101,7 @@ test('the node of this process is told of a retry without a header', async () =>
   const marks: boolean[] = [];
   const lines = async ({ isRetry }: OwnLines) => {
     if (marks.push(isRetry) === 1) throw new ClientError('unreachable', 'lost', { outcome: 'unknown' });
-    return { status: 200, headers: new Headers(), bytes: new Uint8Array(), replies: [COMMITTED] };
+    return { status: 200, headers: new Headers(), bytes: new Uint8Array(), replies: [JSON.stringify(COMMITTED)] };
   };
   await new Paxmesh({ urls, fetch: Object.assign(() => assert.fail(), { lines }) }).propose(1);
   assert.deepEqual(marks, [false, true]);

@@ -1,5 +1,6 @@
 // Gives the streams with one prefix a type, which the compiler then checks wherever they are written or read. At run time, a typed name is
 // an ordinary string.
+import type { JsonNumber } from './json-text.js';
 import type { NotJson } from './json-types.js';
 import { checkName } from './options.js';
 
@@ -16,7 +17,7 @@ export interface Streams<Value> {
   name(id: string | number): StreamName<Value>;
 }
 
-type Problems<Value> = NotJson<Exclude<Value, Uint8Array>, 'value'>;
+type Problems<Value> = NotJson<Exclude<Value, Uint8Array>, 'value', bigint | JsonNumber>;
 
 /**
  * Declares the type of all streams whose names begin with `prefix`: `const orders = defineStreams<OrderEvent>('order/')`. Nothing is checked at

@@ -3,6 +3,7 @@ import { either } from './abort.js';
 import { forApp, isPaxmeshError, newHistory, reasonFor } from './errors.js';
 import { foreignAnswer, parse } from './exchange.js';
 import type { Request } from './nodes.js';
+import { withExactNumbers } from './parse-json.js';
 import { warn } from './platform.js';
 import type { Requests } from './requests.js';
 import { isRefusal, retriesOf } from './retries.js';
@@ -75,7 +76,7 @@ export async function* frames<Frame>(
   try {
     for (let failures = 1; ; failures++) {
       try {
-        for await (const { frame } of framesIn(
+        for await (const { frame, text } of framesIn(
           requests.nodes.stream({ ...request(), signal, failed: retries.failed }),
         )) {
           retries.served();
@@ -83,7 +84,8 @@ export async function* frames<Frame>(
           isReported = true;
           failures = 1;
           if (frame.type === 'members') requests.nodes.membersChanged();
-          yield frame as Frame;
+          // Each number in a machine's answer was a `number`, so it must not become a bigint.
+          yield (frame.type === 'answer' ? frame : withExactNumbers(frame, text)) as Frame;
         }
       } catch (error) {
         if (signal.aborted) return;

@@ -6,22 +6,32 @@ type Opaque = Date | Uint8Array | ReadonlyMap<unknown, unknown> | ReadonlySet<un
 /** Ends the search in a recursive type. */
 type DepthMax = 8;
 
-/** The paths in `Value` that aren't JSON, such as `result.at`, or never. `unknown` and `any` count as JSON. */
-export type NotJson<Value, Path extends string, Above extends readonly 0[] = []> = unknown extends Value
+/** The paths in `Value` that aren't JSON, such as `result.at`, or never. `unknown`, `any` and `Allowed` count as JSON. */
+export type NotJson<
+  Value,
+  Path extends string,
+  Allowed = never,
+  Above extends readonly 0[] = [],
+> = unknown extends Value
   ? never
   : Above['length'] extends DepthMax
     ? never
-    : Value extends Json
+    : Value extends Json | Allowed
       ? never
       : Value extends Opaque | bigint | symbol | undefined | ((...args: never) => unknown)
         ? Path
         : Value extends readonly (infer Item)[]
-          ? NotJson<Item, `${Path}[]`, [...Above, 0]>
-          : InProperties<Value, Path, [...Above, 0]>;
+          ? NotJson<Item, `${Path}[]`, Allowed, [...Above, 0]>
+          : InProperties<Value, Path, Allowed, [...Above, 0]>;
 
 /** An undefined property counts as absent. */
-type InProperties<Value, Path extends string, Above extends readonly 0[]> = {
-  [Name in keyof Value & (string | number)]-?: NotJson<Exclude<Value[Name], undefined>, `${Path}.${Name}`, Above>;
+type InProperties<Value, Path extends string, Allowed, Above extends readonly 0[]> = {
+  [Name in keyof Value & (string | number)]-?: NotJson<
+    Exclude<Value[Name], undefined>,
+    `${Path}.${Name}`,
+    Allowed,
+    Above
+  >;
 }[keyof Value & (string | number)];
 
 /** What a caller gets when a function returns `Value`. */

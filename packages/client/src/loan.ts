@@ -9,6 +9,7 @@ import { isPaxmeshError, isTransient, newHistory, PaxmeshError } from './errors.
 import { parse } from './exchange.js';
 import type { LoggedValue } from './follow.js';
 import { randomText } from './idempotency-keys.js';
+import { parseJson, withExactNumbers } from './parse-json.js';
 import { clock } from './platform.js';
 import type { Requests } from './requests.js';
 import { pause } from './time.js';
@@ -75,7 +76,7 @@ export class Loan {
   begin(json: string): boolean {
     const batch = parse(json, 200) as LentBatch | { readonly cursor: null };
     if (batch.cursor === null) return false;
-    this.batch = batch;
+    this.batch = withExactNumbers(batch, json);
     this.#json = json;
     this.#state = 'held';
     this.#confirmed(clock.now());
@@ -84,7 +85,7 @@ export class Loan {
 
   /** Returns the values as they arrived, because the app's function can change those that it gets. */
   originalValues(): LentBatch['values'] {
-    return (JSON.parse(this.#json) as LentBatch).values;
+    return (parseJson(this.#json) as LentBatch).values;
   }
 
   /** Called when the response has ended. If only a proxy has closed it, a quick renewal keeps the loan. */

@@ -5,6 +5,7 @@ import { isAboutNode, isForeign, isOutage, isPaxmeshError, isTransient, newHisto
 import { type Answer, exchange, type Fetch, jsonIn, type Line, stream } from './exchange.js';
 import { MemberList } from './member-list.js';
 import { encodeName } from './options.js';
+import { writeJson } from './stringify-json.js';
 import type { Members } from './types.js';
 
 export interface Request {
@@ -344,7 +345,8 @@ export class Nodes {
 }
 
 function textOf(line: Line): string {
-  if (!('json' in line)) return `${JSON.stringify(line)}\n`;
+  if ('key' in line) return `${JSON.stringify(line)}\n`;
+  if (!('json' in line)) return `${writeJson(line)}\n`;
   const others = JSON.stringify({ ...line, json: undefined }).slice(1, -1);
   return `{${others}${others === '' ? '' : ','}"value":${line.json}}\n`;
 }

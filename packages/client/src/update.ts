@@ -4,6 +4,7 @@
 import { isPaxmeshError, newHistory, PaxmeshError } from './errors.js';
 import { repliesIn } from './exchange.js';
 import type { CallOptions, ReadAnswer, Requests } from './requests.js';
+import { writeJson } from './stringify-json.js';
 import { Deadline, pause } from './time.js';
 import type { Transaction } from './transaction.js';
 import { decode, encode } from './value.js';
@@ -78,7 +79,7 @@ async function read(
 ): Promise<readonly (ReadAnswer | null)[]> {
   const request = { method: 'POST', path: '/reads', lines: keys.map((key) => ({ key })) } as const;
   const answer = await requests.send(request, { timeoutMs: deadline.leftMs, signal });
-  const replies = repliesIn<ReadAnswer>(answer, keys.length);
+  const replies = repliesIn<ReadAnswer>(answer, request.lines);
   // A busy node might not have read all of them.
   if (replies.some((reply) => isPaxmeshError(reply, 'overloaded')) && deadline.leftMs > PAUSE_MS_MAX) {
     await pause(PAUSE_MS_MAX, signal);
@@ -92,5 +93,5 @@ async function read(
 }
 
 function textOf(value: unknown): string | undefined {
-  return value === undefined ? undefined : JSON.stringify(encode(value));
+  return value === undefined ? undefined : writeJson(encode(value));
 }

@@ -15,11 +15,11 @@
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import type { Millis } from '../../core/ids.js';
 import { call, commandIn, typeProblem } from '../../definitions/handlers.js';
-import { accepted } from '../../definitions/schema.js';
+import { accepted, checkNumbers, draftOfAccepted } from '../../definitions/schema.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import { type AppApplied, type AppContext, RunLater } from '../../state/app-machines.js';
 import type { FeatureContext } from '../../state/built-in-machine.js';
-import { jsonCopyOf } from '../../state/copies.js';
+import { exactCopyOf } from '../../state/copies.js';
 import { failure, TOO_MUCH_DATA } from '../../state/execution.js';
 import type { Command } from '../../state/format/command.js';
 import {
@@ -210,6 +210,7 @@ export class MachineCommands {
       let given = commandIn(command);
       if (command.isUnchecked) {
         try {
+          checkNumbers(definition.name, command);
           given = accepted(definition, given);
         } catch (error) {
           if (!(error instanceof PaxmeshError)) throw error;
@@ -219,7 +220,7 @@ export class MachineCommands {
             : { rejected, code: 'machine-failed', error: cause };
         }
         if (schema !== undefined) {
-          run.logged = jsonDraft(given);
+          run.logged = draftOfAccepted(given);
           // The output can include objects that the schema keeps, such as a default.
           given = commandIn(run.logged);
         }
@@ -247,7 +248,7 @@ export class MachineCommands {
     if (!isPaxmeshError(error, 'command-rejected')) return this.#failure(explained(error));
     try {
       mustLeaveNoPromise('apply');
-      return { rejected: error.message, details: jsonCopyOf(error.details) as typeof error.details };
+      return { rejected: error.message, details: exactCopyOf(error.details) as typeof error.details };
     } catch (cause) {
       return this.#failure(cause);
     }
@@ -260,7 +261,7 @@ function tooMuchWork(rejected: string): Applied & { readonly error: unknown } {
 
 function resultOf(returned: unknown): unknown {
   try {
-    return jsonCopyOf(returned ?? null);
+    return exactCopyOf(returned ?? null);
   } catch (cause) {
     throw cause instanceof WrongReturn
       ? new WrongReturn(`its result must be JSON, but ${cause.message}`, { cause })

@@ -13,7 +13,7 @@ import type {
   RewriteLimits,
 } from '../../state/app-machines.js';
 import type { FeatureContext } from '../../state/built-in-machine.js';
-import { jsonCopyOf } from '../../state/copies.js';
+import { exactCopyOf } from '../../state/copies.js';
 import { TOO_MUCH_DATA } from '../../state/execution.js';
 import type { Command } from '../../state/format/command.js';
 import type { RefusalCode } from '../../state/outcome.js';
@@ -223,7 +223,7 @@ function typesOf(rules: ReadonlyMap<number, Rules>, member: 'apply' | 'query'): 
 
 function answerOf(returned: unknown, machine: string): unknown {
   try {
-    return jsonCopyOf(returned ?? null);
+    return exactCopyOf(returned ?? null);
   } catch (cause) {
     if (!(cause instanceof WrongReturn)) throw cause;
     throw new PaxmeshError('machine-failed', `the answer of machine ${machine} cannot be returned: ${cause.message}`, {

@@ -5,7 +5,7 @@ import type { CommandContext } from '../../../packages/client/src/define-machine
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import { checkMetadata } from '../../../packages/client/src/metadata.js';
 import { checkOptions } from '../../../packages/client/src/options.js';
-import { checkJson } from '../../../packages/client/src/value.js';
+import { stringifyForMachine, stringifyJson } from '../../../packages/client/src/stringify-json.js';
 import { BadCommand, keyText, optional, TTL_MS_MAX, ttlMs, utf8 } from '../../base/checks.js';
 import { type AnyHandlers, typeProblem } from '../../definitions/handlers.js';
 import { type MachineContext, type Moment, type Timer, WrongReturn } from '../../state/state-machine.js';
@@ -52,7 +52,8 @@ function eventOf(stream: unknown, value: unknown, options?: { metadata?: unknown
     if (options) checkOptions(options, { metadata: true, ttlMs: true });
     const metadata = checkMetadata(options?.metadata);
     const encoding = types.isUint8Array(value) ? 'base64' : typeof value === 'string' ? 'utf8' : 'json';
-    const contents = encoding === 'json' ? jsonOf(value) : encoding === 'utf8' ? utf8(value, 'the value') : value;
+    const contents =
+      encoding === 'json' ? stringifyJson(value) : encoding === 'utf8' ? utf8(value, 'the value') : value;
     return {
       stream: keyText(stream, 'the stream'),
       encoding,
@@ -61,13 +62,6 @@ function eventOf(stream: unknown, value: unknown, options?: { metadata?: unknown
       ttlMs: TTL(options?.ttlMs, 'ttlMs'),
     };
   });
-}
-
-function jsonOf(value: unknown): string {
-  checkJson(value);
-  const json: string | undefined = JSON.stringify(value);
-  if (json === undefined) throw new BadCommand('toJSON must return JSON');
-  return json;
 }
 
 function timerName(name: unknown): string {
@@ -89,7 +83,7 @@ function dueTime(when: unknown, now: Moment): Pick<Timer, 'clock' | 'atMs'> {
 }
 
 function timerJson(command: unknown, apply: AnyHandlers): string {
-  const json = checked('the command of a timer must be JSON', () => jsonOf(command));
+  const json = checked('the command of a timer must be JSON', () => stringifyForMachine(command));
   const problem = typeProblem(apply, command);
   if (problem !== null) throw new WrongReturn(`in the command of a timer, ${problem}`);
   if (Buffer.byteLength(json) <= TIMER_BYTES_MAX) return json;

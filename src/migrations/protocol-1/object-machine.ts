@@ -9,7 +9,14 @@ import type { AnyMachine, CommandContext } from '../../../packages/client/src/de
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import { asBuffer } from '../../base/bytes.js';
 import { call, commandIn, typeProblem, versionsOf } from '../../definitions/handlers.js';
-import { accepted, invalid, queryError, queryHandlers } from '../../definitions/schema.js';
+import {
+  accepted,
+  checkNumbers,
+  draftOfAccepted,
+  invalid,
+  queryError,
+  queryHandlers,
+} from '../../definitions/schema.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import type { FormerMachine, FormerState } from '../../state/app-machines.js';
 import type { Command } from '../../state/format/command.js';
@@ -19,7 +26,6 @@ import {
   type Draft,
   type DraftContext,
   Halt,
-  jsonDraft,
   type MachineContext,
   type Moment,
   notPromise,
@@ -125,6 +131,7 @@ export class ObjectMachine implements FormerMachine {
     { firstVersion = this.version }: Partial<DraftContext> = {},
   ): Draft {
     if (draft.encoding === 'base64') throw invalid(`machine ${this.name} takes JSON, not bytes`);
+    checkNumbers(this.name, draft);
     // During an upgrade, any version from the running one on might apply the command, so all of them must accept it, except
     // those that are older than the command asks for.
     const oldest = Math.max(this.#contents.version ?? firstVersion, draft.version ?? 1);
@@ -133,7 +140,7 @@ export class ObjectMachine implements FormerMachine {
     const command = accepted(newest, commandIn(draft));
     for (const older of this.#versions.slice(1, this.version - oldest + 1))
       accepted(older, command, `; if it needs version ${(older.version ?? 1) + 1}, pass that as its version`);
-    return newest.schema === undefined ? draft : jsonDraft(command);
+    return newest.schema === undefined ? draft : draftOfAccepted(command);
   }
 
   /**
