@@ -1,4 +1,5 @@
 // Reads the values of the log. Only this file knows what the commands of the built-in machines look like.
+import { writeJson } from '@paxmesh/client/stringify-json.js';
 import type { InstancePage } from '#schemas/instance.js';
 import { hrefOfStream } from './address.js';
 import { status } from './cluster.js';
@@ -63,7 +64,7 @@ export function isInternal(value: Value): boolean {
 
 export function textOf({ encoding, value, deleted }: Value, indent?: number): string {
   if (deleted) return 'deleted';
-  return encoding === 'json' ? JSON.stringify(value, null, indent) : String(value);
+  return encoding === 'json' ? String(writeJson(value, indent)) : String(value);
 }
 
 export function StreamLink({ name }: { readonly name: string }) {
@@ -119,7 +120,7 @@ function detailOf(change: Change): string {
   }
   const { table: _, row: __, ...members } = change;
   const main = members['text'] ?? members['owner'] ?? members;
-  return typeof main === 'string' ? main : JSON.stringify(main);
+  return typeof main === 'string' ? main : String(writeJson(main));
 }
 
 export function Metadata({ value: { metadata } }: { readonly value: Value }) {

@@ -8,7 +8,7 @@ import { holderOf } from './health.js';
 import { Metadata, Preview, textOf, type Value } from './log-values.js';
 import { LongText } from './long-text.js';
 import { usePolled } from './polled.js';
-import { get, group, inGroup } from './server.js';
+import { getValues, group, inGroup } from './server.js';
 import { type Named, readItems } from './state/named-list.js';
 
 interface Item extends Pick<Value, 'index' | 'encoding' | 'value' | 'metadata'> {
@@ -35,7 +35,7 @@ const POLL_MS = 1000;
 async function readView(name: string, wanted: number | null): Promise<View> {
   const read = (from: number | string, limit: number) => {
     const query = new URLSearchParams({ name, from: String(from), limit: String(limit), read: 'local' });
-    return get<Page>(inGroup(`/streams?${query}`));
+    return getValues<Page>(inGroup(`/streams?${query}`));
   };
   const { items, revision } = await read('earliest', 1).catch(async (error: unknown) => {
     if (!isPaxmeshError(error, 'instance-lost')) throw error;

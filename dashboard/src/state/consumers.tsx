@@ -4,7 +4,7 @@ import { hrefOfStream } from '../address.js';
 import { age, count, duration } from '../format.js';
 import { type Value, ValueText } from '../log-values.js';
 import { usePolled } from '../polled.js';
-import { get, inGroup } from '../server.js';
+import { getValues, inGroup } from '../server.js';
 import { NamedTable } from './named-table.js';
 
 /** A busy consumer is always slightly behind, so a shorter lag counts as healthy. */
@@ -98,7 +98,7 @@ function FailureRow({ consumer, failure }: FailureProps) {
 function FailingValue({ consumer: { name }, failure: { partition, instanceId, revision } }: FailureProps) {
   const query = new URLSearchParams({ name, partition: String(partition), limit: '1', read: 'local' });
   const read = () =>
-    get<{ readonly values: readonly (Value & { instanceId: number })[] }>(inGroup(`/batches?${query}`));
+    getValues<{ readonly values: readonly (Value & { instanceId: number })[] }>(inGroup(`/batches?${query}`));
   const [value] = usePolled(VALUE_EVERY_MS, read).value.value?.values ?? [];
   // The consumer might have moved on since its status was read.
   if (value?.instanceId !== instanceId || (value.revision ?? null) !== revision) return null;

@@ -1,6 +1,7 @@
 // Reads one folder of keys in pages. A folder inside it is one entry however many keys it holds, because the next page begins
 // after its last key.
-import { get, inGroup } from '../server.js';
+import { writeJson } from '@paxmesh/client/stringify-json.js';
+import { getValues, inGroup } from '../server.js';
 
 export type Encoding = 'json' | 'utf8' | 'base64';
 
@@ -56,7 +57,7 @@ export async function readFolder(folder: string, start: string | null, beginning
       read: 'local',
       ...(after === null ? {} : { after }),
     });
-    const { items, next } = await get<Answer>(inGroup(`/kv?${query}`));
+    const { items, next } = await getValues<Answer>(inGroup(`/kv?${query}`));
     after = next;
     for (const { key, encoding, value, expiresInMs } of items) {
       const last = entries.at(-1);
@@ -67,7 +68,7 @@ export async function readFolder(folder: string, start: string | null, beginning
       const rest = key.slice(folder.length);
       const slash = rest.indexOf('/');
       if (slash === -1) {
-        const text = encoding === 'json' ? JSON.stringify(value) : String(value);
+        const text = encoding === 'json' ? String(writeJson(value)) : String(value);
         chars += text.length;
         entries.push({ kind: 'key', path: key, name: rest, preview: text.slice(0, PREVIEW_CHARS), expiresInMs });
       } else {
