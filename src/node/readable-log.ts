@@ -1,6 +1,6 @@
 // Log lines for people. Programs get JSON lines.
 import { styleText } from 'node:util';
-import { printable } from './terminal.js';
+import { printable } from '../../packages/client/src/printable.js';
 
 /** A line of a node's log. `note` is the name of the event, and further members are its fields. */
 export interface LogEntry {

@@ -1,15 +1,6 @@
 // The one place where the command and the server print. Control characters are escaped, because a name or a value must not be able
 // to add lines or to send commands to a terminal.
-
-const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
-
-/** Escapes as JSON does, so that a line of JSON keeps its meaning. */
-export function printable(text: string): string {
-  return text.replace(
-    /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu,
-    (each) => SHORT[each] ?? `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-}
+import { printable } from '../../packages/client/src/printable.js';
 
 /** Prints each text as exactly one line. */
 export function print(...lines: readonly string[]): void {
