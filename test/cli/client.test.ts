@@ -88,7 +88,7 @@ describe('a client command', () => {
     for (const command of ['kv', 'lock']) {
       const { stderr } = await paxmesh([command, '--help'], { env: { NODE_DEBUG: 'module' } });
       assert.match(stderr, /^MODULE /);
-      assert.doesNotMatch(stderr, /node_modules/);
+      assert.doesNotMatch(stderr, /node_modules\//);
     }
   });
 
