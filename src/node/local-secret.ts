@@ -1,63 +1,60 @@
-// The secret of nodes whose cluster only has addresses of this machine, if no other one is set. All nodes of a user find it in
-// the user's home. Each store has a copy, because a home can be lost, or cannot be written.
-import { generateKeySync, randomUUID } from 'node:crypto';
-import { linkSync, lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { userInfo } from 'node:os';
+// The secret of nodes that have no other one. All nodes of a user find it in the user's home. It opens all of that user's clusters,
+// so it must not be in a store, which people copy and pass on.
+
+import { generateKeySync } from 'node:crypto';
+import * as fs from 'node:fs';
+import * as os from 'node:os';
 import { join } from 'node:path';
+import { homeOfUser, readPrivate, userId } from '../../packages/client/src/user-files.js';
 
 const FILE = '.paxmesh-secret';
-const OTHERS = 0o077;
+
+/** Returns 32 random bytes in hex. */
+export function newSecret(): string {
+  return generateKeySync('hmac', { length: 256 }).export().toString('hex');
+}
 
 /**
- * Returns the secrets that this node can prove, with that of the home first. `store` is the directory of the store, or null. If
- * neither can keep a secret, it is a new one, so the node can only be a cluster of one.
+ * Returns the secret that this user's nodes share, or null if the user has no home that can keep one. `store` is the directory of
+ * the store, or null. Earlier releases have put a copy there, which is moved to the home, or stays in use if there's none.
  */
-export function localSecrets(store: string | null, home = homeOfUser()): readonly Buffer[] {
-  const created = generateKeySync('hmac', { length: 256 }).export().toString('hex');
-  const ofHome = kept(home, read(store) ?? created);
-  const ofStore = kept(store, ofHome ?? created);
-  const secrets = new Set([ofHome ?? ofStore ?? created, ofStore ?? ofHome ?? created]);
-  return Array.from(secrets, (secret) => Buffer.from(secret, 'hex'));
+export function localSecret(store: string | null = null, home = homeOfUser(os)): string | null {
+  const copy = store === null ? null : readSecret(join(store, FILE));
+  const secret = home === null ? null : keepSecret(join(home, FILE), copy ?? newSecret());
+  if (secret === null) return copy;
+  removeSecretCopy(store, home);
+  return secret;
 }
 
-function homeOfUser(): string | null {
-  try {
-    // Not $HOME, which can be a directory that others can write.
-    return userInfo().homedir;
-  } catch {
-    // A container can run as a user without a name.
-    return null;
-  }
+/** Deletes the copy that earlier releases have put into a store, unless the store is this user's home, or might be another's. */
+export function removeSecretCopy(store: string | null, home = homeOfUser(os)): void {
+  if (store === null || !fs.existsSync(join(store, FILE))) return;
+  if (userId() !== undefined && fs.lstatSync(join(store, FILE)).uid !== userId()) return;
+  if (home !== null && fs.existsSync(home) && fs.realpathSync.native(home) === fs.realpathSync.native(store)) return;
+  fs.rmSync(join(store, FILE), { force: true });
 }
 
-/** Returns the secret in a directory, and stores this one if there is none. Null if the directory cannot keep a secret. */
-function kept(directory: string | null, secret: string): string | null {
-  const found = read(directory);
-  if (found !== null || directory === null) return found;
-  const path = join(directory, FILE);
-  const draft = `${path}-${randomUUID()}`;
+/** Returns the secret in a file, and saves this one if there is none. Null if the directory cannot keep a secret. */
+export function keepSecret(path: string, secret: string): string | null {
+  const found = readSecret(path);
+  if (found !== null) return found;
+  const draft = `${path}-${newSecret()}`;
   try {
-    writeFileSync(draft, secret, { mode: 0o600, flag: 'wx', flush: true });
-    // Other nodes start at the same time, so the file must appear with its contents. The first one wins.
-    linkSync(draft, path);
+    try {
+      fs.writeFileSync(draft, secret, { mode: 0o600, flag: 'wx', flush: true });
+      // Other nodes start at the same time, so the file must appear with its contents. The first one wins.
+      fs.linkSync(draft, path);
+    } finally {
+      fs.rmSync(draft, { force: true });
+    }
   } catch {
-    // `read` tells whether there is one now.
-  } finally {
-    rmSync(draft, { force: true });
+    // `readSecret` tells whether there is one now.
   }
-  return read(directory);
+  return readSecret(path);
 }
 
 /** Returns null if there is no secret, or one that others could have read or written. */
-function read(directory: string | null): string | null {
-  if (directory === null) return null;
-  const path = join(directory, FILE);
-  try {
-    const { uid, mode } = lstatSync(path);
-    if (process.geteuid !== undefined && (uid !== process.geteuid() || (mode & OTHERS) !== 0)) return null;
-    const secret = readFileSync(path, 'utf8');
-    return /^[0-9a-f]{64}$/.test(secret) ? secret : null;
-  } catch {
-    return null;
-  }
+export function readSecret(path: string): string | null {
+  const secret = readPrivate(fs, path);
+  return secret !== null && /^[0-9a-f]{64}$/.test(secret) ? secret : null;
 }
