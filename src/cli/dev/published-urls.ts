@@ -3,7 +3,9 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DEFAULT_DATA } from '../../node/config/default-data.js';
 
-const fileOf = (data: string): string => join(data, 'urls');
+export const URLS_FILE = 'urls';
+
+const fileOf = (data: string): string => join(data, URLS_FILE);
 
 export function publishUrls(data: string, urls: readonly string[]): void {
   writeFileSync(fileOf(data), `${urls.join(',')}\n`);

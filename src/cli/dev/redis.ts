@@ -9,7 +9,7 @@ const POLL_MS = 50;
 
 /** Resolves when the server accepts connections. */
 export async function startRedis(port: number, directory: string): Promise<ChildProcess> {
-  mkdirSync(directory, { recursive: true });
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
   const args = ['--port', String(port), '--bind', '127.0.0.1', '--dir', directory, '--save', ''];
   const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--no-appendfsync-on-rewrite', 'no'];
   const strict = ['--aof-load-truncated', 'no', '--maxmemory-policy', 'noeviction'];

@@ -241,8 +241,8 @@ export class Reserve {
 
   /** Returns whether there were files. */
   async #remove(): Promise<boolean> {
-    const names = (await this.#disk.list('')).filter((name) => name.startsWith(PATH));
-    for (const name of await this.#disk.list(INODES)) names.push(`${INODES}/${name}`);
+    const names: string[] = (await this.#disk.list('')).filter((name) => name === PATH || name === MARGIN);
+    for (const name of await this.#disk.list(INODES)) if (/^\d+$/.test(name)) names.push(`${INODES}/${name}`);
     for (const name of names) await this.#disk.remove(name);
     this.#bytes = 0;
     await this.#space.changed();
