@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Processes, ROOT, until } from '../bench/process.js';
 import { parseOptions, print } from '../scripts/program.js';
+import { DEV_NODE } from '../src/node/config/dev-node.js';
 import { freePort } from '../test/free-port.js';
 
 const USAGE = `usage: node dist/bench/count-calls.js [options]
@@ -48,6 +49,7 @@ async function count(): Promise<void> {
   const urls = (await Promise.all(IDS.map(freePort))).map((port) => `http://127.0.0.1:${port}`);
   const servers = IDS.map((id, index) => {
     const env = {
+      [DEV_NODE]: '1',
       PAXMESH_NODE: id,
       PAXMESH_LISTEN: urls[index]?.slice('http://'.length),
       PAXMESH_MEMBERS: IDS.map((each, at) => `${each}=${urls[at]}`).join(),

@@ -4,7 +4,7 @@ import { createHash, timingSafeEqual } from 'node:crypto';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import type { NodeApi } from '../src/engine/api.js';
 import { PaxmeshError } from '../src/engine/errors.js';
-import { KEY_COOKIE, KEY_TOKEN, type Token, type TokenRole } from '../src/http/access.js';
+import { KEY_COOKIE, KEY_TOKEN, LOCAL_TOKEN, type Token, type TokenRole } from '../src/http/access.js';
 import { passedOn } from '../src/http/passed-on.js';
 import { ANONYMOUS, SEES_ALL, type Viewer } from '../src/http/viewer.js';
 
@@ -26,7 +26,7 @@ declare module 'fastify' {
     closesRefused?: boolean;
   }
   interface FastifyRequest {
-    /** Name of the caller's token. Undefined if the node has no tokens. */
+    /** Name of the caller's token. Undefined if the node has no tokens, and for the one that it has created instead. */
     tokenName: string | undefined;
     /** The caller's role. `admin` if the node has no tokens. */
     role: TokenRole;
@@ -38,6 +38,8 @@ declare module 'fastify' {
 }
 
 const NO_TOKENS = 'this app has no tokens yet; set its option tokens, or insecure: true if it checks requests itself';
+const SEND_TOKEN = 'send a token of this cluster as Authorization: Bearer …';
+const ONLY_LOCAL = `this node has no PAXMESH_TOKENS, so only its own user has access, who can run paxmesh tokens add NAME; ${SEND_TOKEN}`;
 const KEY_IN_COOKIES = new RegExp(`(?:^|; )${KEY_COOKIE}=([\\w-]+)`);
 const RANK: Readonly<Record<TokenRole, number>> = { read: 1, write: 2, admin: 3 };
 
@@ -86,7 +88,8 @@ export function tokenCheck(
       if (needsConfiguredToken && !held.isConfigured) {
         throw new PaxmeshError('forbidden', 'this needs an admin token from PAXMESH_TOKENS');
       }
-      request.tokenName = held.name;
+      // Idempotency keys belong to the name, and a retry might go to a member that needs no token.
+      request.tokenName = held.name === LOCAL_TOKEN ? undefined : held.name;
       request.role = held.role;
       request.ownGroup = held.group;
       return null;
@@ -110,11 +113,8 @@ export function authorized(
 ): Holder {
   const held = holder(tokens, node, authorizationOf(request));
   if (held === null) {
-    const needsTokens = tokens.some(({ name }) => name === KEY_TOKEN);
-    throw new PaxmeshError(
-      'unauthenticated',
-      needsTokens ? NO_TOKENS : 'send a token of this cluster as Authorization: Bearer …',
-    );
+    const has = (wanted: string): boolean => tokens.some(({ name }) => name === wanted);
+    throw new PaxmeshError('unauthenticated', has(KEY_TOKEN) ? NO_TOKENS : has(LOCAL_TOKEN) ? ONLY_LOCAL : SEND_TOKEN);
   }
   const refusal = roleRefusal(held.role, needed);
   if (refusal !== null) throw refusal;

@@ -15,7 +15,7 @@ export const dev: Command = {
   usage: [''],
   description: `Runs a whole cluster on this machine and restarts nodes that die. Ctrl-C stops everything but keeps
 the data, so the same command continues where you left off. The nodes inherit settings from the
-environment, such as PAXMESH_TOKENS.`,
+environment. Without PAXMESH_TOKENS, every user of this machine has access.`,
   options: {
     nodes: { type: 'string', value: 'N', default: '3', help: `number of nodes, up to ${NODES_MAX}` },
     port: {
@@ -121,7 +121,7 @@ function again(): string {
 }
 
 const OPEN = `
-  The nodes answer without a token. Set PAXMESH_TOKENS before you put a proxy in front of them.
+  The nodes need no token, so every user of this machine has access. Set PAXMESH_TOKENS to change that.
 `;
 
 /** Every command must work in any folder, so none needs an installed package. */

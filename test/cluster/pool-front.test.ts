@@ -10,8 +10,10 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { WebSocket } from 'ws';
+import { DEV_NODE } from '../../src/node/config/dev-node.js';
 import { freePorts } from '../free-port.js';
 import { answerTo, UPGRADE } from '../raw-path.js';
+import { paxmesh } from './command.js';
 import { post } from './load.js';
 import { CLI, cleanEnvironment, eventually } from './node-process.js';
 import { feedOf, poolOf } from './pool.js';
@@ -46,6 +48,14 @@ test('a process without a node enforces tokens and their limits, and has metrics
     assert.match(metrics, line);
   const documented = readFileSync('docs/operations/without-disks.md', 'utf8').match(/paxmesh_\w+/g) ?? [];
   for (const name of [...documented, 'process_cpu_seconds_total']) assert.ok(metrics.includes(`# TYPE ${name} `), name);
+});
+
+test('without tokens, a process without a node only passes on the rights of its own user', async (t) => {
+  const pool = await poolOf(t, 1);
+  await pool.start(1, { [DEV_NODE]: '' });
+  const [{ url } = assert.fail()] = await pool.start(1, { [DEV_NODE]: '' });
+  assert.equal((await paxmesh(['kv', 'put', 'seat', 'ada', '--url', url])).status, 0);
+  assert.equal((await fetch(`${url}/v1/backup`, { headers: { 'paxmesh-pool-local': 'guessed' } })).status, 401);
 });
 
 test('a process without a node treats all spellings of a path alike, and never passes a peer on', async (t) => {

@@ -1,0 +1,40 @@
+// Each node without tokens saves a credential in a file that only its user can read, as Jupyter does, because other users of the
+// machine can reach 127.0.0.1 too. This reads those files, and src/node/local-node-file.ts writes them.
+import { type FileSystem, homeOfUser, type OperatingSystem, readPrivate, userId } from './user-files.js';
+
+export interface LocalNode {
+  readonly pid: number;
+  /** Such as `http://127.0.0.1:7001`. */
+  readonly origin: string;
+  /** An admin token that only this process accepts. Apps have none. */
+  readonly token?: string | undefined;
+  /** Opens the dashboard with admin rights. */
+  readonly link?: string | undefined;
+}
+
+const { process } = globalThis as { readonly process?: { kill(pid: number, signal: 0): void } };
+
+/** Returns the directories for the files, with the preferred one first. The last is for users without a home. */
+export function localNodeDirectories(os: OperatingSystem): readonly string[] {
+  const home = homeOfUser(os);
+  return [...(home === null ? [] : [`${home}/.paxmesh-nodes`]), `${os.tmpdir()}/paxmesh-nodes-${userId() ?? 'user'}`];
+}
+
+export function localNodeFile(origin: string): string {
+  return `${origin.replace(/[^\w.]+/g, '-')}.json`;
+}
+
+/** Returns null unless the node still runs, because afterward anybody can listen on its port. */
+export function readLocalNode(fs: FileSystem, path: string): LocalNode | null {
+  const text = readPrivate(fs, path);
+  if (text === null) return null;
+  try {
+    const node = JSON.parse(text) as LocalNode;
+    // Sends no signal, but throws unless this user has a process with that id.
+    process?.kill(node.pid, 0);
+    return node;
+  } catch {
+    // The node has ended, or hasn't finished writing the file.
+    return null;
+  }
+}

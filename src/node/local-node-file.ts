@@ -1,0 +1,49 @@
+// Saves a node's credential where the commands and clients of its user find it: see packages/client/src/local-nodes.ts.
+import * as fs from 'node:fs';
+import * as os from 'node:os';
+import { join } from 'node:path';
+import type { FastifyBaseLogger } from 'fastify';
+import { type LocalNode, localNodeDirectories, localNodeFile } from '../../packages/client/src/local-nodes.js';
+import { isPrivate, readPrivate } from '../../packages/client/src/user-files.js';
+import { messageOf } from '../base/message-of.js';
+
+export interface SavedFile {
+  readonly path: string;
+  remove(): void;
+}
+
+/**
+ * Must be called after the node has begun to listen, or clients would send its token to whoever has the port. If the file can't be
+ * saved, this logs an error and returns null, because the other members still need the node.
+ */
+export function saveLocalNode(node: Omit<LocalNode, 'pid'>, log: FastifyBaseLogger): SavedFile | null {
+  const text = `${JSON.stringify({ pid: process.pid, ...node })}\n`;
+  const failures: string[] = [];
+  for (const directory of localNodeDirectories(os)) {
+    try {
+      return save(directory, localNodeFile(node.origin), text);
+    } catch (error) {
+      failures.push(messageOf(error));
+    }
+  }
+  const detail = `nobody can sign in to this node, because its credential cannot be saved (${failures.join('; ')}); set PAXMESH_TOKENS`;
+  log.error({ note: 'credential-not-saved', detail }, detail);
+  return null;
+}
+
+function save(directory: string, name: string, text: string): SavedFile {
+  try {
+    fs.mkdirSync(directory, { mode: 0o700 });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+  }
+  if (!isPrivate(fs.lstatSync(directory))) throw new Error(`other users have access to ${directory}`);
+  const path = join(directory, name);
+  fs.rmSync(path, { force: true });
+  fs.writeFileSync(path, text, { mode: 0o600, flag: 'wx' });
+  const remove = (): void => {
+    // The next process on this port may already have replaced the file.
+    if (readPrivate(fs, path) === text) fs.rmSync(path, { force: true });
+  };
+  return { path, remove };
+}
