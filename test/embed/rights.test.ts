@@ -6,6 +6,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { after, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { attach, type PaxmeshOptions } from 'paxmesh';
+import { paxmesh } from '../cluster/command.js';
 import { NODE_CERTIFICATE, NODE_KEY } from '../net/certificates.js';
 import { RawPeer } from '../net/mesh-world.js';
 import { scratchDirectory } from '../scratch.js';
@@ -66,13 +67,15 @@ const logTo = (lines: string[]) => {
   return { logger: { level: 'warn', stream: { write: (line: string) => void lines.push(line) } } };
 };
 
-test('without tokens, the dashboard needs the key in the printed address, which is the same after a restart', async () => {
+test('without tokens, the dashboard needs the key in the link that a command prints, which is the same after a restart', async () => {
   const lines: string[] = [];
   const open = async (members = 'a=http://127.0.0.1:1') => {
     const app = await host({ insecure: false, dashboard: true, prefix: '/paxmesh', members }, logTo(lines));
     const url = await app.listen({ port: 0, host: '127.0.0.1' });
     await app.paxmesh.whenReady();
-    const [, key = ''] = /\/paxmesh\/#key=([\w-]+)"/.exec(lines.pop() ?? '') ?? [];
+    const links = (await paxmesh(['dashboard'])).stdout.split('\n');
+    const [, key = ''] = links.find((link) => link.startsWith(`${members.slice(2)}/paxmesh/#key=`))?.split('=') ?? [];
+    assert.ok(!lines.join().includes(key), 'the key is in the log');
     const ask = (path: string, method = 'GET', headers = {}) => fetch(`${url}/paxmesh${path}`, { method, headers });
     return { app, key, ask };
   };
@@ -107,7 +110,7 @@ test('a single server prints the address of its dashboard with its own protocol 
   await app.paxmesh.whenReady();
   assert.match(url, /^https:/);
   assert.ok(
-    lines.some((line) => line.includes(`the dashboard is at ${url}/#key=`)),
+    lines.some((line) => line.includes(`the dashboard is at ${url}/;`)),
     lines.join(''),
   );
 });
