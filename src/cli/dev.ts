@@ -50,7 +50,7 @@ environment. Without PAXMESH_TOKENS, every user of this machine has access.`,
       ...(typeof values['machines'] === 'string' ? { PAXMESH_MACHINES: resolve(cleanPath(values['machines'])) } : {}),
     };
     const toText = (event: DevEvent): string =>
-      values['json'] === true ? JSON.stringify(event) : textOf(event, tokenIn(settings));
+      values['json'] === true ? JSON.stringify(event) : textOf(event, tokenIn(settings) !== null);
     let hasFailed = false;
     const cluster = new DevCluster({ nodes, port, data, store, settings }, (event) => {
       // Not `print`, because these texts have colors. The nodes have already escaped what they report.
@@ -82,8 +82,8 @@ function stopOnSignal(cluster: DevCluster): Promise<void> {
   });
 }
 
-/** Formats an event for the terminal. The commands that it suggests include `token`, unless that is null. */
-function textOf(event: DevEvent, token: string | null): string {
+/** Formats an event for the terminal. It never has a token, because the output can end up in a log. */
+function textOf(event: DevEvent, needsToken: boolean): string {
   const time = new Date().toLocaleTimeString('en-GB');
   const name = 'node' in event ? styled('bold', event.node) : '';
   switch (event.type) {
@@ -94,7 +94,7 @@ function textOf(event: DevEvent, token: string | null): string {
     case 'up':
       return `  ${name}  ${styled('green', 'up')}      ${event.url}   pid ${event.pid}`;
     case 'ready':
-      return welcome(event, token);
+      return welcome(event, needsToken);
     case 'master':
       return `${time}  group ${event.group}: ${event.master === null ? 'the master released its lease' : `${styled('bold', event.master)} is master`}`;
     case 'exited':
@@ -124,19 +124,22 @@ const OPEN = `
   The nodes need no token, so every user of this machine has access. Set PAXMESH_TOKENS to change that.
 `;
 
+const WITH_TOKEN = `
+  Before you run these commands, export one of your tokens as PAXMESH_TOKEN.
+`;
+
 /** Every command must work in any folder, so none needs an installed package. */
 function welcome(
   { urls, dashboard, master, pid, redisPort }: DevEvent & { readonly type: 'ready' },
-  token: string | null,
+  needsToken: boolean,
 ): string {
   const [url = ''] = urls;
   const other = urls[1] ?? url;
   const last = urls.at(-1) ?? url;
   const who = master === null ? 'There is no master yet' : `Node ${styled('bold', master)} is the master`;
-  const authorization = `Bearer ${token}`;
-  const curl = token === null ? 'curl' : `curl -H ${shellWord(`Authorization: ${authorization}`)}`;
+  const curl = needsToken ? 'curl -H "Authorization: Bearer $PAXMESH_TOKEN"' : 'curl';
   const ask = `${curl} -w '\\n'`;
-  const headers = token === null ? '' : `, ${JSON.stringify({ headers: { authorization } })}`;
+  const headers = needsToken ? ', { headers: { authorization: "Bearer " + process.env.PAXMESH_TOKEN } }' : '';
   const feed = `"${last.replace('http', 'ws')}/v1/groups/main/feed?from=earliest"${headers}`;
   const follow = `new WebSocket(${feed}).onmessage = ({ data }) => console.log(data)`;
   const stored = `
@@ -164,7 +167,7 @@ function welcome(
   Kill ${master === null ? 'a node' : 'the master'}, and post another value:
 
     kill -9 ${pid}
-${redisPort === null ? '' : stored}${token === null ? OPEN : ''}
+${redisPort === null ? '' : stored}${needsToken ? WITH_TOKEN : OPEN}
   API reference: ${url}/docs      Ctrl-C stops everything.
 `;
 }

@@ -17,7 +17,7 @@ import { CLI, cleanEnvironment, type Exit, eventually } from './node-process.js'
 
 const keep = keeper(after);
 /** The printed commands must work in any folder. */
-const shell = new Shell({ cwd: tmpdir(), env: process.env });
+const shell = new Shell({ cwd: tmpdir(), env: { ...process.env, PAXMESH_TOKEN: 'do-anything' } });
 after(() => shell.close());
 
 class Dev {
@@ -117,6 +117,7 @@ test('nodes inherit settings from the environment, the printed commands work wit
   // npm runs commands in a shell, too.
   const dev = keep(new Dev(args, settings, ['sh', '-c', '"$0" "$@"; exit']));
   await dev.shows(/Ctrl-C stops everything/);
+  assert.doesNotMatch(dev.text, /do-anything/);
   const [post, members, _master, events = ''] = dev.text.match(/curl .*/g) ?? [];
   assert.match(await run(post), /"instanceId":\d/);
   assert.match(await run(members), /"members":/);
