@@ -19,6 +19,7 @@ export async function runFastifyApp(directory: string): Promise<void> {
   const program = here(read('examples/fastify.js'));
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, 'fastify.mjs'), program);
+  writeFileSync(join(directory, 'package.json'), '{}');
   const servers = ['a', 'b', 'c'].map((node, index) => {
     const options = { cwd: directory, env: cleanEnvironment(), stdio: 'inherit' } as const;
     return watched(spawn(process.execPath, ['fastify.mjs', node, String(port + index)], options));

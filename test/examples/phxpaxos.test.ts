@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { watched } from '../children.js';
@@ -19,6 +21,8 @@ class Terminal {
     this.port = port;
     const file = fileURLToPath(new URL(`../../examples/${program}.js`, import.meta.url));
     const command = [file, `127.0.0.1:${port}`, all];
+    // Without this folder, the store would be in the checkout.
+    mkdirSync(join(cwd, '.paxmesh', `node-${port}`), { recursive: true });
     const child = spawn(process.execPath, command, {
       cwd,
       env: cleanEnvironment(),

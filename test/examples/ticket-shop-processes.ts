@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, openSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { watched } from '../children.js';
 import { cleanEnvironment, eventually } from '../cluster/node-process.js';
@@ -29,6 +29,8 @@ export class ShopProcesses {
   /** Resolves when all servers are ready. */
   async start(ids: readonly string[]): Promise<void> {
     for (const id of ids) {
+      // Without this folder, a server refuses to start if the checkout has a shop's data.
+      mkdirSync(join(this.directory, '.paxmesh/ticket-shop', id), { recursive: true });
       const log = openSync(join(this.directory, `${id}.log`), 'a');
       const options = { cwd: this.directory, env: this.#env };
       this.#children.set(id, watched(spawn(process.execPath, [MAIN, id], { ...options, stdio: ['ignore', log, log] })));

@@ -45,13 +45,15 @@ export function withAppStore(config: Config, script = entryScript()): Config {
   if (here === null || isAbsolute(path)) return config;
   const project = script === undefined ? null : projectOf(script);
   const beside = project === null ? null : resolve(project, path);
-  if (beside !== null && hasFiles(beside) && !(existsSync(here) && realpathSync(here) === realpathSync(beside))) {
-    const advice = 'set PAXMESH_STORE to the absolute path of the right one, after embedded:';
-    if (hasFiles(here)) throw new ConfigError(`both ${here} and ${beside} have a store; ${advice}`);
-    if (isSet) throw new ConfigError(`${here} has no store, but ${beside} has one; ${advice}`);
+  const isHere = existsSync(here);
+  const isElsewhere = beside !== null && hasFiles(beside) && !(isHere && realpathSync(here) === realpathSync(beside));
+  const advice = 'set PAXMESH_STORE to the absolute path of the right one, after embedded:';
+  if (isSet) {
+    if (isElsewhere && !isHere) throw new ConfigError(`${here} has no store, but ${beside} has one; ${advice}`);
+    return config;
   }
-  if (isSet) return config;
-  const directory = existsSync(here) && (beside === null || !hasFiles(beside)) ? here : beside;
+  if (isElsewhere && hasFiles(here)) throw new ConfigError(`both ${here} and ${beside} have a store; ${advice}`);
+  const directory = isHere && !isElsewhere ? here : beside;
   if (directory === null) {
     throw new ConfigError(
       `there is no store in ${here}, and no package.json above this app's script to keep one beside; set PAXMESH_STORE to embedded:DIR`,
