@@ -23,6 +23,7 @@ it belongs to a pool.`,
     if (isConfirmed && values['confirm'] !== node) throw new UsageError(`--confirm must repeat the node, ${node}`);
     const { wipeStore } = await import('../store/redis/wipe.js');
     const { keys, label } = await wipeStore(store, node, isConfirmed);
+    if (keys === 0) throw new CommandFailed(`Redis at ${label} has no keys of node ${node}; check the address`);
     const what = `${keys} keys of node ${node} in Redis at ${label}`;
     if (!isConfirmed) {
       throw new CommandFailed(
