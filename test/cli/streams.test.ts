@@ -32,7 +32,7 @@ test('consumers are listed with their lag, and can be reset and deleted', async 
   await run('consumers reset balances --from now');
   assert.deepEqual((await run('consumers')).trimEnd().split('\n'), [
     'NAME      FILTER             LAG',
-    'a\\nb    machines log       0 ms',
+    'a\\nb      machines log       0 ms',
     'balances  streams account/*  0 ms',
   ]);
   await run(`consumers reset balances --from ${instanceId}`);

@@ -27,6 +27,7 @@ test('three nodes start from the image in a read-only root as another user, and 
       PAXMESH_LISTEN: new URL(url).host,
       PAXMESH_MEMBERS,
       PAXMESH_CLUSTER_SECRET: 'shared-by-all-containers',
+      PAXMESH_TOKENS: 'app:write:for-this-test',
     };
     const { argv, env } = image.command(join(image.directory, `data-${id}`), settings);
     return watched(spawn(argv[0] ?? '', argv.slice(1), { env, stdio: ['ignore', 'ignore', 'inherit'] }));
@@ -40,7 +41,8 @@ test('three nodes start from the image in a read-only root as another user, and 
       });
     }
     const [, url] = urls[2] ?? [];
-    const answer = await fetch(`${url}/v1/groups/main/proposals`, { method: 'POST', body: 'hello' });
+    const headers = { authorization: 'Bearer for-this-test' };
+    const answer = await fetch(`${url}/v1/groups/main/proposals`, { method: 'POST', headers, body: 'hello' });
     assert.equal(answer.status, 201);
     for (const { pid } of children) {
       assert.match(readFileSync(`/proc/${pid}/status`, 'utf8'), new RegExp(`^Uid:\\t${OTHER_USER}\\t`, 'm'));
