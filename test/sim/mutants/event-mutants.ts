@@ -98,6 +98,12 @@ const IN_DEPLOYS: readonly Mutant[] = [
     RACES,
     STALE_ROWS,
   ),
+  mutant(
+    "one node's schema speaks for all copies of a request",
+    { 'schemas-can-differ': [' && !isFromSchema(this)', ''] },
+    'honest-outcome',
+    'deploys',
+  ),
   mutant('a rewrite begins during another', { 'rewrites-begin-alone': never }, 'rewrites-are-whole', 'deploys'),
   scripted('a rewrite waits forever for a silent runner', { 'silent-runners-expire': skip }, RACES, STALE_ROWS),
   mutant(
