@@ -67,31 +67,6 @@ test('redis: a replica is not to be promoted', async (t) => {
   await assert.rejects(opened(t, replica), /role is "slave": point PAXMESH_STORE at its master$/);
 });
 
-const DELETIONS: Readonly<Record<string, (keys: string[]) => string[][]>> = {
-  FLUSHALL: () => [['FLUSHALL']],
-  'several DELs': (keys) => [
-    ['del', ...keys.slice(1), ...'abcdefghij'],
-    ['DEL', ...keys.slice(0, 1)],
-  ],
-};
-
-for (const [name, commandsFor] of Object.entries(DELETIONS)) {
-  test(`redis: the guide's script brings a store back after ${name}`, async (t) => {
-    const server = await started(t);
-    await server.call('SET', 'other', '1');
-    await server.call('DEL', 'other');
-    await write(t, server);
-    const keys = (await server.call('KEYS', 'paxmesh:*')) as string[];
-    for (const [command = '', ...args] of commandsFor(keys)) await server.call(command, ...args);
-    await server.kill();
-    const [, script = ''] =
-      /```sh\ncd appendonlydir.*\n([^`]*)```/.exec(await readFile('docs/operations/redis.md', 'utf8')) ?? [];
-    execFileSync('sh', ['-c', script], { cwd: server.aofDirectory });
-    await server.restart();
-    assert.deepEqual(await textsOf(await opened(t, server), 'main'), ['kept']);
-  });
-}
-
 test('wipe deletes any number of keys of one node, but only after a confirmation', async (t) => {
   const server = await started(t);
   for (const node of ['b', 'b-2']) await write(t, server, node);

@@ -174,16 +174,21 @@ describe('redis: keys that are deleted', () => {
     });
   }
 
-  const recipes: readonly (readonly [string, string, (from: Redis) => Promise<unknown>])[] = [
-    ['FLUSHALL', '', (from) => from.flushall()],
-    ['FLUSHDB', '', (from) => from.flushdb()],
-    ['DEL', '^DEL', async (from) => from.del(...(await from.keys('*')))],
-    ['no deletion', '', async () => {}],
+  const deleteInParts = async (from: Redis): Promise<void> => {
+    const [first = '', ...others] = await from.keys('*');
+    await from.del(...others, ...'abcdefghij');
+    await from.del(first);
+  };
+  const recipes: readonly (readonly [string, (from: Redis) => Promise<unknown>])[] = [
+    ['FLUSHALL', (from) => from.flushall()],
+    ['FLUSHDB', (from) => from.flushdb()],
+    ['several DELs with many keys', deleteInParts],
+    ['the deletion of another key', (from) => from.set('other', 1).then(() => from.del('other'))],
   ];
-  for (const [what, pattern, strike] of recipes) {
+  for (const [what, strike] of recipes) {
     test(`the recipe in the documentation brings the log back after ${what}`, async (t) => {
       const page = await readFile('docs/operations/redis.md', 'utf8');
-      const [recipe = assert.fail()] = /^ +cd appendonlydir[^`]*/m.exec(page) ?? [];
+      const [recipe = assert.fail()] = /^cd appendonlydir[^`]*/m.exec(page) ?? [];
       const emptied = await RedisServer.start();
       t.after(() => emptied.stop());
       const client = new Redis(emptied.url, { replyMapping: 'legacy' });
@@ -194,8 +199,7 @@ describe('redis: keys that are deleted', () => {
       await strike(client);
       client.disconnect();
       await emptied.kill();
-      const script = pattern === '' ? recipe : recipe.replace('^FLUSH(ALL|DB)', pattern);
-      spawnSync('sh', ['-c', script], { cwd: emptied.directory });
+      spawnSync('sh', ['-c', recipe], { cwd: emptied.directory });
       await emptied.restart();
       const again = await open(emptied.url);
       const { last, damage } = await again.load('main');
