@@ -13,7 +13,7 @@ export interface SavedFile {
 }
 
 /**
- * Must be called after the node has begun to listen, or clients would send its token to whoever has the port. If the file can't be
+ * Must be called after the node has begun to listen, or clients would send its token to another process on that port. If the file can't be
  * saved, this logs an error and returns null, because the other members still need the node.
  */
 export function saveLocalNode(node: Omit<LocalNode, 'pid'>, log: FastifyBaseLogger): SavedFile | null {

@@ -9,7 +9,7 @@ import { DEV_NODE } from '../../src/node/config/dev-node.js';
 import { Cluster } from './cluster.js';
 import { paxmesh } from './command.js';
 
-// Node c stands for an earlier release, which needs no token.
+// Node c acts like an earlier release, which needs no token.
 const cluster = await Cluster.start({ envOf: (id) => (id === 'c' ? {} : { [DEV_NODE]: '' }) });
 after(() => cluster.close());
 const node = cluster.node('a');

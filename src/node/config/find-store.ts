@@ -1,6 +1,6 @@
 // Decides where a node's files are. A node that looks in the wrong place finds nothing, founds an empty cluster, and hands out its
-// invoice numbers and locks a second time. So a place must not depend on how the process was started, and when two places are
-// possible, the node refuses to start.
+// invoice numbers and locks a second time. The directory therefore doesn't depend on how the process was started, and if there
+// are two candidates, the node refuses to start.
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve, sep } from 'node:path';
 import { directoryOf } from '../../store/open-store.js';

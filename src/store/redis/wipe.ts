@@ -28,7 +28,7 @@ export interface Wiped {
   readonly label: string;
 }
 
-/** Only counts the keys unless `isConfirmed`. Throws StoreUnusable, also if the node is working. */
+/** Only counts the keys unless `isConfirmed`. Throws StoreUnusable if Redis fails or the node is working. */
 export async function wipeStore(url: string, node: NodeId, isConfirmed: boolean): Promise<Wiped> {
   const address = parseRedisUrl(url);
   const { cluster, label } = address;
