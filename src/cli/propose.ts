@@ -14,7 +14,7 @@ stored as JSON, other text as text, and anything else as bytes.`,
     key: {
       type: 'string',
       value: 'KEY',
-      help: 'idempotency key: if you repeat this within ten minutes, the value is committed once',
+      help: 'idempotency key: repeats commit nothing, for at least ten minutes and up to 24 hours',
     },
     ...TIMEOUT_OPTION,
     ...CLIENT_OPTIONS,

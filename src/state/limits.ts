@@ -3,6 +3,8 @@ import type { Millis } from '../core/ids.js';
 
 /** How long after its first use an idempotency key may be sent again. */
 export const RESEND_MS = 10 * 60_000;
+/** How long a repeat is recognized while the group has space for old keys. */
+export const LATE_RESEND_MS = 24 * 60 * 60_000;
 /**
  * Upper bound for the delay of a request on its way to the log. Frozen nodes, queues and links can each hold it for up to a
  * minute.
@@ -24,8 +26,13 @@ export const GROUPS_MAX = 1000;
 export interface GroupLimits {
   /** The least that `keepInstances` may be set to. */
   readonly keepInstancesMin: number;
-  /** How long an idempotency key is remembered. */
+  /** How long a duplicate of a command can still arrive. */
+  readonly duplicateMs: Millis;
+  /** How long an idempotency key is remembered for certain. */
   readonly keyMs: Millis;
+  /** Older keys stay until they have this age, or until they're the oldest beyond this total size. */
+  readonly lateKeyMs: Millis;
+  readonly lateKeyBytesMax: number;
   /** Maximum number of remembered idempotency keys, and their total size including the results. */
   readonly keysMax: number;
   readonly keyBytesMax: number;
@@ -41,7 +48,11 @@ export interface GroupLimits {
 
 export const GROUP_LIMITS: GroupLimits = {
   keepInstancesMin: 300,
+  duplicateMs: RESEND_MS + DELAY_MS_MAX,
   keyMs: RESEND_MS + DELAY_MS_MAX,
+  lateKeyMs: Math.floor(LATE_RESEND_MS / FASTEST_CLOCK),
+  // No memory limit counts this, and a node can have GROUPS_MAX groups.
+  lateKeyBytesMax: 1024 * 1024,
   keysMax: 1_000_000,
   keyBytesMax: 256 * 1024 * 1024,
   awaitsRestore: true,

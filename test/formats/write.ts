@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { fail, parseOptions, print } from '../../scripts/program.js';
+import { GROUP_LIMITS } from '../../src/state/limits.js';
+import { eventually } from '../cluster/node-process.js';
 import { RedisServer } from '../redis-server.js';
 import { type Answers, assertReads, sendAll } from './answers.js';
 import { build, ROOT } from './builds.js';
@@ -48,6 +50,8 @@ await writeFile(
   `export * from '${pathToFileURL(MACHINES)}';
   import { flaky } from '${pathToFileURL(MACHINES)}';
   const { attempt } = flaky.apply;
+  const now = performance.now.bind(performance);
+  process.on('SIGUSR2', () => (performance.now = () => now() + ${2 * GROUP_LIMITS.keyMs}));
   let count = 0;
   flaky.apply.attempt = (...args) => (args[1].name === 'dies' && count++ > 0 ? process.kill(process.pid, 'SIGKILL') : attempt(...args));`,
 );
@@ -86,6 +90,9 @@ async function writePart(part: string, nodes: number, env: Record<string, string
   await writer.command('stuck', 'in version 1');
   await upgradeMachines(cluster, dyingMachines);
   await fill(writer, 'early');
+  // The nodes' clocks jump ahead, so that the checkpoint has late idempotency keys.
+  for (const node of cluster.nodes) node.signal('SIGUSR2');
+  await eventually('a write after the jump', () => writer.call(`PUT ${G}/kv/later`, 1).then(Boolean));
   for (const group of ['main', 'early']) await checkpoint(group);
 
   await fill(writer, 'late');

@@ -547,8 +547,17 @@ function withDeploys(deploys: Plan['deploys']): Draw {
   };
 }
 
+/** Retries find their keys among the late ones. The model of a full table doesn't know that those take no space. */
+function withLateKeys(draw: Draw): Draw {
+  return (swarm, random) => {
+    const plan = draw(swarm, random);
+    return plan.keysMax < 1000 || plan.nodes > 3 ? plan : { ...plan, keyMs: 20 };
+  };
+}
+
 const DRAWS = {
   ...WITHOUT_EVENTS,
+  'short-log': withLateKeys(WITHOUT_EVENTS['short-log']),
   events: withEvents(Object.values(WITHOUT_EVENTS)),
   deploys: withDeploys('apps'),
   upgrade: withDeploys('upgrade'),

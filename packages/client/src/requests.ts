@@ -41,7 +41,8 @@ export interface CallOptions {
 
 export interface WriteOptions extends CallOptions {
   /**
-   * For ten minutes, a write with the same key and the same token gets the first result instead of being applied again.
+   * A write with the same key and token name gets the first result instead of being applied again. That's guaranteed for ten
+   * minutes, and holds for up to 24 hours.
    * 1 to 255 visible ASCII characters. You only need one if you repeat calls yourself.
    */
   readonly idempotencyKey?: string | undefined;
