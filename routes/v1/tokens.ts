@@ -8,6 +8,12 @@ import { NewToken } from '../../src/http/schemas/token.js';
 import { Type } from '../../src/http/schemas/type.js';
 
 const TOKEN_BYTES = 24;
+const NAME = Type.String({ description: 'Name of the token' });
+
+function newToken(): { readonly token: string; readonly digest: string } {
+  const token = randomBytes(TOKEN_BYTES).toString('base64url');
+  return { token, digest: createHash('sha256').update(token).digest('hex') };
+}
 
 const tokenRoutes: FastifyPluginAsync = async (app) => {
   const on = operations(app, 'Node');
@@ -44,11 +50,39 @@ const tokenRoutes: FastifyPluginAsync = async (app) => {
       if (app.configuredTokens.length === 0) {
         throw new PaxmeshError('forbidden', 'this node does not use tokens; set PAXMESH_TOKENS first');
       }
-      const token = randomBytes(TOKEN_BYTES).toString('base64url');
-      const digest = createHash('sha256').update(token).digest('hex');
+      const { token, digest } = newToken();
       const isNew = await app.node.tokens.add({ name, role, group, digest }, request.context);
       reply.header('cache-control', 'no-store');
       return isNew ? { name, role, group, token } : { name, role, group };
+    },
+  });
+
+  /** Throws for a name that is only in PAXMESH_TOKENS, because "there is no token" would be wrong. */
+  const mustBeStored = (name: string): void => {
+    const isNamed = (token: { readonly name: string }): boolean => token.name === name;
+    if (app.configuredTokens.some(isNamed) && !app.node.tokens.list.some(isNamed))
+      throw new PaxmeshError(
+        'key-not-found',
+        `the token ${name} comes from PAXMESH_TOKENS; change it there, and restart`,
+      );
+  };
+
+  on('POST /tokens/rotate', {
+    ...change,
+    id: 'rotateToken',
+    summary: 'Replace the tokens with a name by a new one',
+    description:
+      'The new token has the same rights and idempotency keys. The former ones stop working, as if you had removed them. Only the first response shows the token, so if you missed it or got a 504, rotate again with a new `Idempotency-Key`.',
+    query: Type.Object({ name: NAME }),
+    answers: { 200: ['The token is shown only here', 'MadeToken'] },
+    problems: [...change.problems, 504],
+    handler: async ({ query: { name }, context }, reply) => {
+      mustBeStored(name);
+      const { token, digest } = newToken();
+      const rights = await app.node.tokens.replace(name, digest, context);
+      reply.header('cache-control', 'no-store');
+      // A repeated request hasn't stored its token.
+      return app.node.tokens.find(digest) === undefined ? { name, ...rights } : { name, ...rights, token };
     },
   });
 
@@ -58,10 +92,16 @@ const tokenRoutes: FastifyPluginAsync = async (app) => {
     summary: 'Remove the tokens with a name',
     description:
       'Nodes refuse them, and close their feeds, as soon as they hear of it. If no majority of a group that they reach has heard of it, the answer is a 504 with the outcome `committed`, whose `servers` names those that have not.',
-    query: Type.Object({ name: Type.String({ description: 'Name of the token' }) }),
+    query: Type.Object({
+      name: NAME,
+      keepNewest: Type.Optional(Type.Boolean({ description: 'Keeps the token that was added last' })),
+    }),
     answers: { 204: ['Removed'] },
     problems: [...change.problems, 504],
-    handler: ({ query, context }) => app.node.tokens.remove(query.name, context),
+    handler: async ({ query: { name, keepNewest }, context }) => {
+      mustBeStored(name);
+      await (keepNewest ? app.node.tokens.replace(name, null, context) : app.node.tokens.remove(name, context));
+    },
   });
 };
 

@@ -308,10 +308,14 @@ async function fillTenants(writer: SampleWriter, round: string): Promise<void> {
   await writer.call(`PUT ${again}/kv/added`, 2);
   for (const each of writer.isUnnumbered ? [] : [group, again])
     await writer.call(`PATCH ${each}/retention`, { trimming: 'paused' });
-  for (const name of [`${round}-web`, `${round}-revoked`]) {
+  for (const name of [`${round}-web`, `${round}-revoked`, ...(writer.isUnnumbered ? [] : [`${round}-rotated`])]) {
     const { token } = await writer.call('POST /v1/tokens', { name, role: 'read', group: round });
     const headers = { authorization: `Bearer ${token}` };
     writer.reads.push({ line: `GET ${group}/kv/plan`, headers }, { line: `GET ${G}/kv/visits`, headers });
   }
   await writer.call(`DELETE /v1/tokens?name=${round}-revoked`);
+  if (writer.isUnnumbered) return;
+  await writer.call(`DELETE /v1/tokens?name=${round}-web&keepNewest=true`);
+  const { token } = await writer.call(`POST /v1/tokens/rotate?name=${round}-rotated`);
+  writer.reads.push({ line: `GET ${group}/kv/plan`, headers: { authorization: `Bearer ${token}` } });
 }

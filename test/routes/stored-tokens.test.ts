@@ -115,6 +115,37 @@ test('a repeated request makes one token, and does not show it again', async () 
     assert.equal((await ask(OPS, 'DELETE', '/v1/tokens?name=worker', undefined, removal)).statusCode, 204);
 });
 
+test('a rotated token has the rights and the idempotency keys of the former one, which is refused', async () => {
+  const former = await make({ name: 'till', role: 'write', group: 'acme' });
+  const pay = (token: string) =>
+    ask(token, 'PATCH', '/v1/groups/acme/kv/paid', { add: 50 }, { 'idempotency-key': '17' });
+  const paid = (await pay(former)).json();
+  const rotate = () => ask(OPS, 'POST', '/v1/tokens/rotate?name=till', undefined, { 'idempotency-key': 'rotation' });
+  const { token, ...described } = (await rotate()).json();
+  assert.deepEqual(described, { name: 'till', role: 'write', group: 'acme' });
+  assert.deepEqual((await rotate()).json(), described);
+  assert.equal((await pay(former)).statusCode, 401);
+  const again = await pay(token);
+  assert.deepEqual([again.json(), again.headers['idempotency-replayed']], [paid, 'true']);
+  assert.equal((await ask(token, 'GET', '/v1/groups/other')).statusCode, 403);
+});
+
+test('removing the older tokens of a name keeps the newest', async () => {
+  const tokens = [await make({ name: 'shift', role: 'read' }), await make({ name: 'shift', role: 'read' })];
+  assert.equal((await ask(OPS, 'DELETE', '/v1/tokens?name=shift&keepNewest=true')).statusCode, 204);
+  const answers = await Promise.all(tokens.map((token) => ask(token, 'GET', '/v1/groups/main')));
+  assert.deepEqual(
+    answers.map(({ statusCode }) => statusCode),
+    [401, 200],
+  );
+});
+
+test('only a token that was created at run time can be rotated', async () => {
+  const detailOf = async (name: string) => (await ask(OPS, 'POST', `/v1/tokens/rotate?name=${name}`)).json().detail;
+  assert.match(await detailOf('ops'), /comes from PAXMESH_TOKENS/);
+  assert.match(await detailOf('nobody'), /there is no token nobody/);
+});
+
 test('the feed of a removed token ends', async () => {
   const token = await make({ name: 'reader', role: 'read' });
   const url = await app.listen({ port: 0, host: '127.0.0.1' });

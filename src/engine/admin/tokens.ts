@@ -11,6 +11,8 @@ import type { Committed } from '../views.js';
 const OUTDATED =
   'this node does not follow the group main, so it cannot check the token; use another node, or a token from PAXMESH_TOKENS';
 
+type Rights = Pick<StoredToken, 'role' | 'group'>;
+
 /** The API tokens that were created at runtime, as opposed to those in the settings. The state of `main` has their digests. */
 export class Tokens {
   readonly #main: Group;
@@ -54,11 +56,21 @@ export class Tokens {
    * Removals.confirm.
    */
   async remove(name: string, context: RequestContext): Promise<void> {
-    const { instanceId, result } = await this.#propose({ op: 'remove', name }, context);
+    await this.#confirm(`the token ${name}`, await this.#propose({ op: 'remove', name }, context), context);
+  }
+
+  /** Like `remove`, but leaves the name with the token that has `digest`, or with its newest one if that's null. */
+  async replace(name: string, digest: string | null, context: RequestContext): Promise<Rights> {
+    const committed = await this.#propose({ op: 'replace', name, digest }, context);
+    await this.#confirm(`the former token ${name}`, committed, context);
+    return committed.result as Rights;
+  }
+
+  async #confirm(what: string, { instanceId, result }: Committed, context: RequestContext): Promise<void> {
     const { group } = result as Pick<StoredToken, 'group'>;
     const { added } = this.#main.replicated.groups.list;
     const reached = added.filter((each) => group === null || each.name === group);
-    await this.#removals.confirm(`the token ${name}`, instanceId, [ON_ALL_SERVERS, ...reached], context);
+    await this.#removals.confirm(what, instanceId, [ON_ALL_SERVERS, ...reached], context);
   }
 
   #propose(command: TokensCommand, context: RequestContext): Promise<Committed> {

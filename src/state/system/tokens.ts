@@ -2,8 +2,9 @@
 // their SHA-256 hashes, which is enough because tokens are long and random.
 import { commands, matching, oneOf, orNull } from '../../base/checks.js';
 import { TOKENS } from '../format/batch.js';
-import type { Applied } from '../state-machine.js';
-import { SystemMachine, shortText } from './system-machine.js';
+import { WITH_TOKEN_ROTATION } from '../format/protocol.js';
+import type { Applied, Draft, DraftContext, Rejected } from '../state-machine.js';
+import { readSystemCommand, SystemMachine, shortText } from './system-machine.js';
 
 export interface StoredToken {
   readonly name: string;
@@ -14,14 +15,24 @@ export interface StoredToken {
   readonly digest: string;
 }
 
-export type TokensCommand = ({ readonly op: 'add' } & StoredToken) | { readonly op: 'remove'; readonly name: string };
+export type TokensCommand =
+  | ({ readonly op: 'add' } & StoredToken)
+  | { readonly op: 'remove'; readonly name: string }
+  /** Leaves one token with this name: a new one with `digest`, or else the newest. */
+  | { readonly op: 'replace'; readonly name: string; readonly digest: string | null };
 
 const TOKENS_MAX = 10_000;
 const DIGEST = matching(/^[0-9a-f]{64}$/);
 const COMMANDS = commands({
   add: { name: shortText, role: oneOf(['read', 'write', 'admin']), group: orNull(shortText), digest: DIGEST },
   remove: { name: shortText },
+  replace: { name: shortText, digest: orNull(DIGEST) },
 });
+
+const NEEDS_PROTOCOL: Rejected = {
+  rejected: 'the cluster has not switched to the protocol that can replace tokens; see paxmesh status',
+  code: 'needs-upgrade',
+};
 
 export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensCommand> {
   readonly name = TOKENS;
@@ -53,13 +64,21 @@ export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensC
     this.row = this.row.filter(({ group }) => group !== name);
   }
 
+  override checkDraft(draft: Draft, context: DraftContext): Draft | Rejected {
+    const isReplacement = readSystemCommand<TokensCommand>(draft, COMMANDS)?.op === 'replace';
+    return isReplacement && context.protocol < WITH_TOKEN_ROTATION ? NEEDS_PROTOCOL : super.checkDraft(draft, context);
+  }
+
   protected change(command: TokensCommand): Applied {
     const { name } = command;
-    if (command.op === 'remove') {
-      const removed = this.row.find((token) => token.name === name);
-      if (removed === undefined) return { rejected: `there is no token ${name}`, code: 'key-not-found' };
+    if (command.op !== 'add') {
+      const newest = this.row.findLast((token) => token.name === name);
+      if (newest === undefined) return { rejected: `there is no token ${name}`, code: 'key-not-found' };
+      const { role, group } = newest;
       this.row = this.row.filter((token) => token.name !== name);
-      return { result: { group: removed.group } };
+      if (command.op === 'remove') return { result: { group } };
+      this.row = [...this.row, { ...newest, digest: command.digest ?? newest.digest }];
+      return { result: { role, group } };
     }
     if (this.row.length === TOKENS_MAX)
       return { rejected: `the cluster already has ${TOKENS_MAX} tokens; remove one first`, code: 'overloaded' };

@@ -90,6 +90,10 @@ const PREPARATIONS: Readonly<Record<string, Preparation>> = {
     return { parameters: { ...parameters, confirm: 'temporary' } };
   },
   addToken: async () => ({ body: { name: 'added', role: 'read' } }),
+  async rotateToken(site) {
+    await call(site, 'POST /v1/tokens', { name: 'rotated', role: 'read' });
+    return { parameters: { name: 'rotated' } };
+  },
   async removeToken(site) {
     await call(site, 'POST /v1/tokens', { name: 'temporary', role: 'read' });
     return { parameters: { name: 'temporary' } };
