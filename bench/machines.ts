@@ -10,6 +10,7 @@ import { count, median, ms, table, withRange } from './figures.js';
 import { load } from './http-load.js';
 import { type Cluster, cpuMs, Processes, ROOT, startPaxmesh } from './process.js';
 import { buildRevision, findRevision } from './revision.js';
+import { STALL_METER } from './stall-meter.js';
 
 const USAGE = `usage: node dist/bench/machines.js [--only commands|scans|stalls] [--against REV]
 
@@ -21,18 +22,9 @@ const ROUND_MS = 2000;
 const WARM_UP_MS = 6000;
 const FILLED_PER_COMMAND = 5000;
 
-/** Its query `stall` returns the most CPU time that the process has spent between two turns of its event loop since the last. */
 function machinesFor(root: string): string {
-  return `
-import { readFileSync } from 'node:fs';
+  return `${STALL_METER}
 import { defineMachine } from '${pathToFileURL(join(root, 'dist/lib/index.js'))}';
-const threadMs = () => Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'latin1')) / 1e6;
-let [watch, longest] = [null, 0];
-const stall = () => {
-  let last = threadMs();
-  watch ??= setInterval(() => ([longest, last] = [Math.max(longest, threadMs() - last), threadMs()]), 1).unref();
-  return [longest, (longest = 0)][0];
-};
 const total = (orders) => {
   let sum = 0;
   for (const { cents } of orders.values()) sum += cents;

@@ -4,7 +4,16 @@ import type { InstanceId, Millis, NodeId } from '../core/ids.js';
 import type { ReadValue } from './format/batch.js';
 import type { Command } from './format/command.js';
 import type { RefusalCode } from './outcome.js';
-import type { Applied, Draft, MachineState, Moment, StateMachine, Timer, Timers } from './state-machine.js';
+import type {
+  Applied,
+  Draft,
+  MachineState,
+  Moment,
+  QueryContext,
+  StateMachine,
+  Timer,
+  Timers,
+} from './state-machine.js';
 
 /** The built-in machine that has the tables of all of them. Only the engine sends it commands. */
 export const APP_MACHINES = '$machines';
@@ -88,6 +97,9 @@ export interface AppMachine extends MachineState {
   readonly types: ReadonlyMap<number, readonly string[] | null>;
   /** The same for queries. */
   readonly queryTypes: ReadonlyMap<number, readonly string[] | null>;
+  readonly indexes: AppIndexes;
+  /** Throws IndexNotReady. */
+  query(query: unknown, context: QueryContext, watcher?: QueryWatcher): unknown;
   /** Runs a command on its proposer. Throws RunLater. */
   run(command: Command, context: AppContext): AppApplied;
   /** Called on the proposer when a command has been undone because of its size. The log gets what this changes. */
@@ -105,6 +117,25 @@ export interface AppMachine extends MachineState {
    * null, so that other work can run. Throws why it has failed.
    */
   rewrite(rewrite: Rewrite, limits: RewriteLimits, former?: FormerState): Iterable<Draft | null>;
+}
+
+/** The indexes of one machine on this node. */
+export interface AppIndexes {
+  /** Their memory. */
+  readonly bytes: number;
+  /** Whether a lookup has had to wait, and its index still isn't ready. */
+  readonly isAwaited: boolean;
+  /** Whether a command is among those that wait. */
+  readonly holdsCommands: boolean;
+  /** Does a few milliseconds of work, and returns false if there was none. Without memory, it builds no new index. */
+  update(hasMemory: boolean): boolean;
+}
+
+/** Waits until the answer to a query may have changed. */
+export interface QueryWatcher {
+  readonly changed: () => void;
+  /** Called by a machine that knows what the answer depends on. `listen` returns a function that ends the listening. */
+  narrow(listen: (changed: () => void) => () => void): void;
 }
 
 export interface AppContext extends Moment {
@@ -129,8 +160,18 @@ export type AppApplied = Applied & {
   readonly initialSize?: number;
 };
 
-/** Thrown if a command has been interrupted, and should run again for a later value. */
+/** Thrown if a command has been interrupted or waits for an index, and should run again for a later value. */
 export class RunLater extends Error {}
+
+/** Thrown if a query should run again when `isAwaited` of its machine's indexes is false. */
+export class IndexNotReady extends Error {
+  readonly machine: string;
+
+  constructor(machine: string) {
+    super(`this node is still building an index of machine ${machine}`);
+    this.machine = machine;
+  }
+}
 
 export interface RewriteLimits {
   readonly commandBytes: number;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { compareIndexKeys, indexKeyOf, SORTED } from '../../packages/client/src/define-index.js';
+import { type Bounds, compareIndexKeys, indexKeyOf, SORTED } from '../../packages/client/src/define-index.js';
 import { defineIndex, type IndexKey } from '../../packages/client/src/index.js';
 
 /** In ascending order. */
@@ -20,19 +20,13 @@ function compareTexts(one: IndexKey, other: IndexKey): number {
 
 /** Keeps one index sorted, like a Map in a machine's state. */
 class SortedMap extends Map<number, IndexKey | null> {
-  visited = 0;
-
-  [SORTED](keyOf: unknown, start: IndexKey) {
-    return keyOf === byValue.keyOf ? this.#from(start) : undefined;
-  }
-
-  *#from(start: IndexKey) {
+  [SORTED](keyOf: unknown, { start, isBeforeEnd, limit }: Bounds) {
+    if (keyOf !== byValue.keyOf) return undefined;
     const all = [...this].flatMap(([key, value]) => (value === null ? [] : [[value, key] as const]));
-    for (const entry of all.sort(([one], [other]) => compareIndexKeys(one, other))) {
-      if (compareIndexKeys(entry[0], start) < 0) continue;
-      this.visited++;
-      yield entry;
-    }
+    const sorted = all.sort(([one], [other]) => compareIndexKeys(one, other));
+    const rest = sorted.filter(([key]) => compareIndexKeys(key, start) >= 0);
+    const end = rest.findIndex(([key]) => !isBeforeEnd(key));
+    return rest.slice(0, Math.min(limit, end < 0 ? rest.length : end)).map(([, key]) => key);
   }
 }
 
@@ -65,10 +59,8 @@ test('a range returns the same entries as a sorted scan, whether or not the Map 
   fc.assert(property, { numRuns: 1000 });
 });
 
-test('a lookup in a sorted Map only visits what it returns, and another index scans that Map', () => {
+test('an index that a sorted Map lacks scans it', () => {
   const map = new SortedMap(Array.from({ length: 100 }, (_, at) => [at, [at]]));
-  assert.equal(byValue.range(map, { from: [50], limit: 3 }).length, 3);
-  assert.equal(map.visited, 3);
   assert.deepEqual(defineIndex((_: unknown, key: number) => [-key]).first(map), [99, [99]]);
 });
 

@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import { MachineWatches } from '../../plugins/feed/machine-watches.js';
 import { SUM_EVERY_INSTANCES } from '../../src/engine/group/guards/corruption-check.js';
 import { Bookmarks } from '../../src/http/bookmarks.js';
-import { FrameCache } from '../../src/http/frame-cache.js';
 import { jsonDraft } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
 import { till } from './till.js';
@@ -50,7 +49,7 @@ test('open and new watches of a machine get the repaired answer', async () => {
   const { cluster, repair } = await withWrongNode();
   const group = cluster.group('c');
   const { signal } = new AbortController();
-  const watches = new MachineWatches(group, new FrameCache(1024 * 1024), cluster.node('c').budget, signal);
+  const watches = new MachineWatches(group, cluster.node('c').budget, signal);
   const watch = () =>
     watches.frames({ machine: 'till', query: null, after: null }, signal, new Bookmarks(group, false));
   const next = async (frames: ReturnType<typeof watch>) => String((await cluster.result(frames.next())).value?.event);

@@ -46,17 +46,24 @@ export interface AnyIndex {
   readonly keyOf: (value: never, key: never) => IndexKey | null;
 }
 
-/** The keys of a Map in the order of an index, each after its key in that index. */
-export type Sorted = Iterable<readonly [indexKey: IndexKey, mapKey: unknown]>;
+/** A range that has been checked. */
+export interface Bounds {
+  readonly prefix: IndexKey;
+  /** The lowest key to include. */
+  readonly start: IndexKey;
+  /** Must only be asked about keys from `start` on. */
+  readonly isBeforeEnd: (key: IndexKey) => boolean;
+  readonly limit: number;
+}
 
 /**
- * Names the method `(keyOf, start) => Sorted | undefined` of a Map in a machine's state. The result begins with the first key that
- * isn't below `start`, and is undefined unless the node keeps this index sorted.
+ * Names the method of a Map in a machine's state that returns the keys of its entries within some bounds. The result is undefined
+ * unless the node keeps this index sorted.
  */
 export const SORTED = Symbol.for('paxmesh.sorted');
 
 interface SortedMap {
-  [SORTED]?(keyOf: AnyIndex['keyOf'], start: IndexKey): Sorted | undefined;
+  [SORTED]?(keyOf: AnyIndex['keyOf'], bounds: Bounds): readonly unknown[] | undefined;
 }
 
 const RANGE_OPTIONS = { prefix: true, from: true, to: true, limit: true } as const;
@@ -83,33 +90,28 @@ function entriesIn<Key, Value>(
 ): [Key, Value][] {
   if (typeof map?.get !== 'function') throw invalid(`an index needs a Map, not ${kindOf(map)}`);
   checkRange(range);
-  const { prefix = [], from = prefix, to, limit = Number.POSITIVE_INFINITY } = range;
+  // A watch keeps the bounds, so they're copies.
+  const [prefix = [], from = prefix, to] = [range.prefix, range.from, range.to].map((key) => key && [...key]);
+  const { limit = Number.POSITIVE_INFINITY } = range;
+  if (limit === 0) return [];
   const start = compareIndexKeys(from, prefix) > 0 ? from : prefix;
   // The keys with a prefix are adjacent and begin at the prefix itself, so the first key without it ends the range.
   const isBeforeEnd = (key: IndexKey): boolean =>
     prefix.every((part, at) => key[at] === part) && (to === undefined || compareIndexKeys(key, to) < 0);
-  const isInRange = (key: IndexKey): boolean => compareIndexKeys(key, start) >= 0 && isBeforeEnd(key);
-  const found: [Key, Value][] = [];
-  if (limit === 0) return found;
-  for (const [indexKey, key] of map[SORTED]?.(keyOf, start) ?? scan(map, keyOf, isInRange)) {
-    if (!isBeforeEnd(indexKey)) break;
-    found.push([key as Key, map.get(key as Key) as Value]);
-    if (found.length === limit) break;
-  }
-  return found;
+  const bounds = { prefix, start, isBeforeEnd, limit };
+  const keys = (map[SORTED]?.(keyOf, bounds) ?? scan(map, keyOf, bounds)) as readonly Key[];
+  return keys.map((key) => [key, map.get(key) as Value]);
 }
 
-function scan(
-  map: ReadonlyMap<unknown, unknown>,
-  keyOf: AnyIndex['keyOf'],
-  isInRange: (key: IndexKey) => boolean,
-): Sorted {
+function scan(map: ReadonlyMap<unknown, unknown>, keyOf: AnyIndex['keyOf'], bounds: Bounds): readonly unknown[] {
   const found: [IndexKey, unknown][] = [];
   for (const [key, value] of map) {
     const indexKey = indexKeyOf(keyOf, value, key);
-    if (indexKey !== null && isInRange(indexKey)) found.push([indexKey, key]);
+    if (indexKey !== null && compareIndexKeys(indexKey, bounds.start) >= 0 && bounds.isBeforeEnd(indexKey))
+      found.push([indexKey, key]);
   }
-  return found.sort(([one], [other]) => compareIndexKeys(one, other));
+  found.sort(([one], [other]) => compareIndexKeys(one, other));
+  return found.slice(0, bounds.limit).map(([, key]) => key);
 }
 
 /** Returns the key of an entry in an index, or null. It's a copy, because `keyOf` can return a part of the state. Throws TypeError. */

@@ -1,6 +1,6 @@
 // What the log says about an error in a user's machine.
 import { inspect } from 'node:util';
-import { WrongReturn } from '../../state/state-machine.js';
+import { IndexFailed, WrongReturn } from '../../state/state-machine.js';
 
 const REASON_LENGTH_MAX = 2000;
 
@@ -8,6 +8,8 @@ const REASON_LENGTH_MAX = 2000;
 export type MachineFailed = (where: Readonly<Record<string, string | number>>, error: unknown) => void;
 
 export function describeFailure(error: unknown): { readonly at?: string; readonly reason: string } {
+  if (error instanceof IndexFailed)
+    return { ...describeFailure(error.cause), reason: error.detail.slice(0, REASON_LENGTH_MAX) };
   // The message of WrongReturn says everything, and its stack begins in our own code.
   if (error instanceof WrongReturn) return { reason: error.message.slice(0, REASON_LENGTH_MAX) };
   if (!(error instanceof Error)) return { reason: inspect(error).slice(0, REASON_LENGTH_MAX) };

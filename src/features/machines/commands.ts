@@ -32,7 +32,7 @@ import {
 } from '../../state/state-machine.js';
 import { STREAM } from '../../state/stream-values.js';
 import { Effects } from './effects.js';
-import { checkIndexKeys } from './indexes.js';
+import { checkIndexKeys } from './indexes/keys.js';
 import { explained, type MachineHost, type Saved } from './machine-host.js';
 import type { Overlays } from './objects/overlay.js';
 import { Session } from './objects/session.js';
@@ -100,8 +100,9 @@ export class MachineCommands {
     this.#ahead = null;
     const isValid = ahead?.value === value && ahead.index === index && ahead.mark === tables.begin();
     const runs = isValid && ahead.runs[0]?.command === command ? ahead.runs : this.#runFrom(command, rules, context);
-    const { applied, effects, logged, saved } = runs.shift() as Run;
-    if (applied === undefined) throw new RunLater();
+    const { applied, effects, logged, saved, session } = runs.shift() as Run;
+    if (session.waitsForIndex) this.#host.indexes.commandWaits();
+    if (applied === undefined || session.waitsForIndex) throw new RunLater();
     if ('error' in applied) return { ...this.#refused(command, context, applied), logged, initialSize };
     this.#timers.fired(command);
     if (saved !== undefined) {
@@ -172,7 +173,8 @@ export class MachineCommands {
         run.applied = this.#apply(run, rules, context, context.index + runs.length - 1);
         run.session.isOpen = false;
         // The overlays have no undo, and the promises of a failed command would count for the next one.
-        if ('error' in run.applied || (run.saved === undefined && run.session.hasChanged)) return;
+        const { hasChanged, waitsForIndex } = run.session;
+        if ('error' in run.applied || waitsForIndex || (run.saved === undefined && hasChanged)) return;
       }
     };
     const interruption = runLimited(host.interrupter, runAll, earlier?.nextMs);
@@ -181,7 +183,7 @@ export class MachineCommands {
     const last = runs.at(-1);
     if (last === undefined) throw new RunLater();
     last.session.isOpen = false;
-    if (last.applied !== undefined) return runs;
+    if (last.applied !== undefined || last.session.waitsForIndex) return runs;
     const attempts = attemptsOf(last.command) ?? new Attempts();
     attempts.interrupted(interruption);
     this.#attempts.set(this.#timers.rowOf(last.command) ?? last.command, attempts);

@@ -4,13 +4,16 @@ import type { Millis } from '../../core/ids.js';
 import { call, commandIn } from '../../definitions/handlers.js';
 import { accepted, invalid, queryError, queryHandlers } from '../../definitions/schema.js';
 import { PaxmeshError } from '../../engine/errors.js';
-import type {
-  AppApplied,
-  AppContext,
-  AppMachine,
-  FormerState,
-  Rewrite,
-  RewriteLimits,
+import {
+  type AppApplied,
+  type AppContext,
+  type AppIndexes,
+  type AppMachine,
+  type FormerState,
+  IndexNotReady,
+  type QueryWatcher,
+  type Rewrite,
+  type RewriteLimits,
 } from '../../state/app-machines.js';
 import type { FeatureContext } from '../../state/built-in-machine.js';
 import { exactCopyOf } from '../../state/copies.js';
@@ -27,6 +30,7 @@ import {
 } from '../../state/state-machine.js';
 import { MachineCommands } from './commands.js';
 import { explained, type MachineHost } from './machine-host.js';
+import { Reads } from './objects/reads.js';
 import { Session } from './objects/session.js';
 import { rewriteSteps } from './rewrite-steps.js';
 import { migrateMsFor } from './rewrites.js';
@@ -61,6 +65,10 @@ export class DefinedMachine implements AppMachine {
     this.timers = new MachineTimers(host.catalog, host.name);
     this.#commands = new MachineCommands(host, this.timers, group);
     this.#now = group.tables.work.now;
+  }
+
+  get indexes(): AppIndexes {
+    return this.host.indexes;
   }
 
   get definedTimers(): Timers {
@@ -128,7 +136,7 @@ export class DefinedMachine implements AppMachine {
   }
 
   /** Returns the answer as JSON that shares nothing with the state. */
-  query(query: unknown, { timeMs }: QueryContext): unknown {
+  query(query: unknown, { timeMs }: QueryContext, watcher?: QueryWatcher): unknown {
     const { host, name } = this;
     const rules = host.running;
     if (rules === undefined) throw new PaxmeshError('needs-upgrade', host.lack);
@@ -142,18 +150,25 @@ export class DefinedMachine implements AppMachine {
         if (!host.isComplete) host.complete(overlays, rules);
         const session = new Session(overlays, host);
         session.isQuery = true;
+        session.reads = watcher && new Reads();
         sessions.push(session);
         const run = (): void => {
-          const returned = notPromise(call(handlers, session.state, query, { timeMs }));
+          const returned = notPromise(call(handlers, session.state, query, contextOf(session, timeMs)));
           mustLeaveNoPromise('query');
           answer = answerOf(returned, name);
           session.mustBeUnchanged();
         };
         const interruption = runLimited(host.interrupter, run, attempts.nextMs);
-        if (interruption === null) return answer;
+        if (session.waitsForIndex) throw new IndexNotReady(name);
+        if (interruption === null) {
+          const { reads } = session;
+          if (reads?.isUnknown === false) watcher?.narrow((changed) => reads.listen(host.catalog, name, changed));
+          return answer;
+        }
         attempts.interrupted(interruption);
       }
     } catch (error) {
+      if (sessions.at(-1)?.waitsForIndex) throw new IndexNotReady(name);
       const cause = explained(error);
       if (isPaxmeshError(cause)) throw queryError(cause);
       const detail = cause instanceof WrongReturn ? `: ${cause.message}` : '; see the log of this node';
@@ -172,6 +187,7 @@ export class DefinedMachine implements AppMachine {
     if (former !== undefined) host.createTables(overlays);
     else host.complete(overlays, this.#rules(host.used));
     const session = new Session(overlays, host);
+    session.canWait = false;
     const { fields: declared } = this.#rules(rewrite.version);
     const next = former === undefined ? { state: this.#migrated(session, rewrite.version) } : former;
     yield* rewriteSteps(
@@ -219,6 +235,17 @@ function typesOf(rules: ReadonlyMap<number, Rules>, member: 'apply' | 'query'): 
       return [version, typeof handlers === 'function' ? null : Object.keys(handlers)];
     }),
   );
+}
+
+/** An answer that uses the time can change with any command. */
+function contextOf({ reads }: Session, timeMs: Millis): { readonly timeMs: Millis } {
+  if (reads === undefined) return { timeMs };
+  return {
+    get timeMs(): Millis {
+      reads.isUnknown = true;
+      return timeMs;
+    },
+  };
 }
 
 function answerOf(returned: unknown, machine: string): unknown {

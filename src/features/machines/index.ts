@@ -2,9 +2,10 @@
 // and its timers. docs/internals/machines.md explains the design.
 //
 //   machines.ts          the built-in machine that has their tables, and the engine's commands for it
-//   defined-machine.ts   one definition: commands.ts, timers.ts, effects.ts, indexes.ts, and its queries and migrations
+//   defined-machine.ts   one definition: commands.ts, timers.ts, effects.ts, and its queries and migrations
 //   time-limit.ts        ends app code that hangs, and announcements.ts keeps code that crashes from spreading
 //   rewrites.ts          replaces a whole state in several instances, which rewrite-steps.ts computes
+//   indexes/             keeps Maps sorted for `defineIndex`
 //   objects/             turns rows into the Maps and objects that the app gets, and back
 //   rows/                the tables and their formats, which need no code of the app
 import type { AnyMachine } from '../../../packages/client/src/define-machine.js';

@@ -1,18 +1,16 @@
 // What the commands, queries and migrations of one machine share: its rules, its rows, its indexes and its warnings.
-import type { AnyIndex, IndexKey, Sorted } from '../../../packages/client/src/define-index.js';
 import type { FeatureContext } from '../../state/built-in-machine.js';
 import { WrongReturn } from '../../state/state-machine.js';
-import { indexFailure, RowIndex } from './indexes.js';
-import type { Collection } from './objects/collection.js';
+import { MachineIndexes } from './indexes/machine-indexes.js';
 import { stepTo } from './objects/encoder.js';
 import { Overlays } from './objects/overlay.js';
 import { finish, type SavedTables, save } from './objects/save.js';
 import { type Host, Session, storedKeyOf } from './objects/session.js';
-import { type Catalog, type Head, rowsKind, timersKind, WHOLE } from './rows/catalog.js';
-import type { Row, RowTable } from './rows/row-table.js';
+import { type Catalog, type Head, rowsKind, timersKind } from './rows/catalog.js';
+import type { Row } from './rows/row-table.js';
 import { lengthOfStored, tableTagOf } from './rows/stored-value.js';
 import type { Rules } from './rules.js';
-import { type Interrupter, interrupter, isAppRunning, LIMIT_MS, runLimited } from './time-limit.js';
+import { type Interrupter, interrupter, isAppRunning } from './time-limit.js';
 
 /** What a session has changed, in the form in which the real tables get it. */
 export interface Saved extends SavedTables {
@@ -30,9 +28,6 @@ export interface MachineHooks {
 }
 
 export const LARGE_ROW_LENGTH = 64 * 1024;
-/** A lookup without an index sorts the whole Map. */
-const LARGE_MAP_SIZE = 1000;
-const INDEXED_ROWS_PER_TURN = 2000;
 const WARNINGS_MAX = 100;
 
 export class MachineHost implements Host {
@@ -43,13 +38,11 @@ export class MachineHost implements Host {
   readonly newest: Rules;
   readonly interrupter: Interrupter;
   readonly hooks: MachineHooks;
+  readonly indexes: MachineIndexes;
   readonly #group: FeatureContext;
   readonly #warned = new Set<string>();
   /** The last list of declared fields that had all those of the running rules. */
   #completeFields: readonly string[] | null = null;
-  /** The indexes whose `keyOf` has failed in the background. Only lookups try those again, and get the error. */
-  readonly #failedIndexes = new WeakSet<RowIndex>();
-  #isIndexing = false;
   /** The logger must not be interrupted, so a warning from under the time limit waits here. */
   readonly #pendingWarnings: [name: string, detail: string][] = [];
 
@@ -61,6 +54,7 @@ export class MachineHost implements Host {
     this.#group = group;
     this.hooks = hooks;
     this.interrupter = hooks.interrupter ?? interrupter;
+    this.indexes = new MachineIndexes(this, group.tables.work.now);
   }
 
   /** The version that the state has, or 0 before its first command. */
@@ -150,17 +144,18 @@ export class MachineHost implements Host {
     const place = row ?? session.placeOf(table === shared.overlay.id ? shared : fields, name);
     const advice = 'move its large collection into a Map or a Set at the top of the state, with an entry for each item';
     const detail = `${place} is larger than 64 KB, and each command that reads it pays for all of it; ${advice}`;
-    this.#warn(field === undefined ? `row ${table} ${name}` : `table ${table}`, 'large-row', detail);
+    this.warn(field === undefined ? `row ${table} ${name}` : `table ${table}`, 'large-row', detail);
   }
 
   /** Throwing from a callback would end the process, so that only gets a warning. */
   usedLate(): void {
     const problem = 'uses the state or the context after its function has returned';
     if (isAppRunning()) throw new WrongReturn(`it ${problem}; don't keep them in a variable`);
-    this.#warn('late', 'late-call', `a callback ${problem}, which has no effect`);
+    this.warn('late', 'late-call', `a callback ${problem}, which has no effect`);
   }
 
-  #warn(subject: string, name: string, detail: string): void {
+  /** Logs a warning, once for each subject. */
+  warn(subject: string, name: string, detail: string): void {
     if (this.#warned.has(subject) || this.#warned.size === WARNINGS_MAX) return;
     this.#warned.add(subject);
     this.#pendingWarnings.push([name, detail]);
@@ -173,55 +168,6 @@ export class MachineHost implements Host {
       this.hooks.warned?.(this.name, detail);
     }
   }
-
-  readonly lookup = (collection: Collection, keyOf: unknown, start: IndexKey): Sorted | undefined => {
-    const { base, size } = collection.overlay;
-    const session = collection.owner as Session;
-    const field = session.opened.get(collection) as string;
-    const named = this.running?.indexes.get(field)?.find((index) => index.keyOf === keyOf);
-    if (named !== undefined) return base && indexOf(base, named).from(collection, start);
-    if (size > LARGE_MAP_SIZE) {
-      const detail = `a lookup has sorted all ${size} entries of ${session.placeOfField(field)}; name its index in indexes`;
-      this.#warn(`index ${field}`, 'missing-index', detail);
-    }
-    return undefined;
-  };
-
-  /** Brings the indexes up to date in the background, so that no lookup has to sort a whole Map within its time limit. */
-  updateIndexes(): void {
-    if (this.#isIndexing || !this.running?.indexes.size) return;
-    this.#isIndexing = true;
-    setImmediate(() => {
-      this.#isIndexing = false;
-      const [field = WHOLE, index] =
-        this.#indexes().find(([, each]) => !each.isCurrent && !this.#failedIndexes.has(each)) ?? [];
-      if (index === undefined) return;
-      try {
-        if (runLimited(this.interrupter, () => index.catchUp(INDEXED_ROWS_PER_TURN), LIMIT_MS) !== null)
-          throw new WrongReturn('it takes more than a second');
-      } catch (error) {
-        this.#failedIndexes.add(index);
-        const { message } = indexFailure(field, index.lastName, error);
-        const advice = 'its lookups fail until you fix its function, or change or delete that entry';
-        this.#warn(`keyOf ${field}`, 'index-failed', `${message}; ${advice}`);
-      }
-      this.updateIndexes();
-    }).unref();
-  }
-
-  #indexes(): readonly (readonly [field: string, index: RowIndex])[] {
-    const fields = this.catalog.find(this.name, this.catalog.headOf(this.name).fields);
-    return [...(this.running?.indexes ?? [])].flatMap(([field, indexes]) => {
-      const tag = tableTagOf(fields?.table.peek(field)?.value);
-      const table = tag && this.catalog.find(this.name, tag.v);
-      return table === undefined ? [] : indexes.map((index) => [field, indexOf(table, index)] as const);
-    });
-  }
-}
-
-function indexOf(table: RowTable, { keyOf }: AnyIndex): RowIndex {
-  if (!table.indexes.has(keyOf)) table.indexes.set(keyOf, new RowIndex(table, keyOf));
-  return table.indexes.get(keyOf) as RowIndex;
 }
 
 /** Says what to do about the errors of built-in functions that only take a real Map, Set or object. */

@@ -122,14 +122,6 @@ export class Machines implements TimedMachine<EngineCommand>, AppMachines {
     this.#group.tables.work.end();
     this.#rewrites.removeOverdue(timeMs);
   }
-
-  instanceApplied(): void {
-    for (const { host } of this.code.values()) host.updateIndexes();
-  }
-
-  restored(): void {
-    this.instanceApplied();
-  }
 }
 
 function draftOf(command: EngineCommand): Draft {

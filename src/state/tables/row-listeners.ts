@@ -4,11 +4,15 @@
 /** The query that a machine answers with its RowListeners. */
 export const LISTENERS = Symbol('listeners');
 
-export class RowListeners {
-  readonly #byName = new Map<string, Set<() => void>>();
+export class RowListeners<News = never> {
+  readonly #byName = new Map<string, Set<(news?: News) => void>>();
+
+  get isEmpty(): boolean {
+    return this.#byName.size === 0;
+  }
 
   /** The listener is called in the middle of an instance, so it must not read the state. Returns a function that removes it. */
-  add(name: string, listener: () => void): () => void {
+  add(name: string, listener: (news?: News) => void): () => void {
     const listeners = this.#byName.get(name) ?? new Set();
     this.#byName.set(name, listeners.add(listener));
     return () => {
@@ -16,8 +20,8 @@ export class RowListeners {
     };
   }
 
-  notify(name: string): void {
-    for (const listener of this.#byName.get(name) ?? []) listener();
+  notify(name: string, news?: News): void {
+    for (const listener of this.#byName.get(name) ?? []) listener(news);
   }
 
   /** Must be called when a checkpoint replaces the rows. */

@@ -101,12 +101,21 @@ export class DefinedState {
     let value: Uint8Array;
     try {
       // A slow command gets several attempts, and the last one refuses it.
-      for (let attempts = 0; logged === null; attempts++) logged = execution.record(command, attempts > 0);
+      for (let attempts = 0; logged === null; attempts++) {
+        if (attempts > 0) this.#updateIndexes();
+        logged = execution.record(command, attempts > 0);
+      }
       value = packBatch([logged], timeMs, wallMs, execution, protocol);
     } finally {
       execution.end();
     }
-    return { outcome: this.#apply(value), logged, error: this.#error };
+    const outcome = this.#apply(value);
+    this.#updateIndexes();
+    return { outcome, logged, error: this.#error };
+  }
+
+  #updateIndexes(): void {
+    while (this.machine.indexes.update(true));
   }
 
   #apply(value: Uint8Array): CommandOutcome {

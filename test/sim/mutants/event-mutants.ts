@@ -85,6 +85,23 @@ const IN_ROWS: readonly Mutant[] = [
   ),
 ];
 
+const IN_INDEXES: readonly Mutant[] = Object.entries({
+  'a lookup misses a change in place': { 'lookups-see-changes-in-place': skip },
+  'a lookup misses a change of a shared object in its command': { 'lookups-see-shared-objects': skip },
+  'a lookup sees a change of a rejected command': { 'lookups-forget-rejected-commands': instead('if (false)') },
+  'an index misses a change of a shared object': { 'shared-objects-make-rows-stale': skip },
+  'a watch misses a new entry in its range of an index': { 'ranges-wake-their-watches': never },
+  'a watch misses a change of a row that it has looked up': { 'watches-know-their-rows': skip },
+  'a watch misses a change of a Map that it has scanned instead of an index': { 'watches-know-their-tables': skip },
+}).map(([name, changes]) =>
+  scripted(
+    name,
+    changes,
+    'test/features/machines/index-model.test.ts',
+    'lookups and watches agree with a sorted scan through undo, checkpoints and deploys (seed 1)',
+  ),
+);
+
 const IN_DEPLOYS: readonly Mutant[] = [
   mutant(
     'a command runs during a rewrite',
@@ -184,4 +201,4 @@ const IN_PROTOCOL_1: readonly Mutant[] = [
   ),
 ];
 
-export const EVENT_MUTANTS: readonly Mutant[] = [...IN_ROWS, ...IN_DEPLOYS, ...IN_PROTOCOL_1];
+export const EVENT_MUTANTS: readonly Mutant[] = [...IN_ROWS, ...IN_INDEXES, ...IN_DEPLOYS, ...IN_PROTOCOL_1];

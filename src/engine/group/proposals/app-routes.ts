@@ -1,14 +1,16 @@
 // Finds the waiting proposals that can't go where the others go, because they have a command for a machine from `defineMachine`:
-// they wait while that machine is rewritten, and during a deploy they go to a voter that has their code.
+// they wait while that machine is rewritten or one of its indexes is built, and during a deploy they go to a voter that has their code.
 import type { NodeId } from '../../../core/ids.js';
 import { typeOf } from '../../../state/metadata/machine-failures.js';
 import type { AppRewrites } from '../app-rewrites.js';
+import type { IndexUpdates } from '../index-updates.js';
 import type { AppCode } from '../peers/app-code.js';
 import type { Call, Proposal } from './proposal.js';
 
 /** What this component uses. */
 interface Uses {
   readonly code: AppCode;
+  readonly indexes: IndexUpdates;
   readonly rewrites: AppRewrites;
   readonly self: NodeId;
 }
@@ -36,9 +38,9 @@ export class AppRoutes {
 
   /** Returns the exceptions among the proposals, which would otherwise be proposed by `usual`. */
   of(waiting: Iterable<Proposal>, usual: NodeId): Routes {
-    const { code, rewrites, self } = this.#group;
+    const { code, indexes, rewrites, self } = this.#group;
     const isUniform = code.isUniform;
-    if (isUniform && !rewrites.mayHold) return NO_ROUTES;
+    if (isUniform && !rewrites.mayHold && !indexes.mayHold) return NO_ROUTES;
     const routes = new Map<Proposal, NodeId | null>();
     /** A later part of a call must not overtake an earlier one. */
     const calls = new Map<Call, NodeId | null>();
@@ -48,7 +50,7 @@ export class AppRoutes {
       const needs = this.#needsOf(proposal);
       const ordinary = isLocal ? self : usual;
       let node: NodeId | null = isLocal || isUniform ? ordinary : this.#runnerFor(needs, usual);
-      if (needs.some(({ machine, version }) => rewrites.holds(machine, version))) node = null;
+      if (needs.some(({ machine, version }) => rewrites.holds(machine, version) || indexes.holds(machine))) node = null;
       if (source.type === 'caller') {
         if (calls.has(source.call) && calls.get(source.call) !== node) node = null;
         calls.set(source.call, node);

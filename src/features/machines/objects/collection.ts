@@ -3,15 +3,17 @@
 // A row is copied when it's first read, and the copy is remembered, so the function can change it in place, and gets the same
 // object each time. Adding or deleting a row changes the overlay immediately, so that `size` and iterators see it. Values are only
 // written at the end (save.ts), because they can change until then.
-import type { Row } from '../rows/row-table.js';
+import type { Row, TablePart } from '../rows/row-table.js';
 import type { Copies } from './copies.js';
 import type { Overlay } from './overlay.js';
+import type { Reads } from './reads.js';
 
 /** The marks of a value that must be encoded in any case. That of a new one is in the overlay, but not yet among the writes. */
 export const [SET, NEW, DELETED] = [-1, -2, -3];
 
 /** What a collection uses of its Session. */
 export interface Owner {
+  readonly reads: Reads | undefined;
   mustBeOpen(): void;
   mustAllowChanges(): void;
   createTable(): Overlay;
@@ -51,7 +53,14 @@ export class Collection {
 
   row(name: string): Row | undefined {
     this.owner.mustBeOpen();
+    this.owner.reads?.addRow(this.overlay.id, name);
     return this.overlay.get(name);
+  }
+
+  /** Must be called before the function learns anything about the table as a whole. */
+  willRead(part: TablePart): void {
+    this.owner.mustBeOpen();
+    this.owner.reads?.addTable(this.overlay.id, part);
   }
 
   get(name: string): unknown {
@@ -68,6 +77,16 @@ export class Collection {
     if (prepared !== undefined) return this.#hold(row, prepared, SET);
     const from = this.copies.inner.length;
     return this.#hold(row, this.copies.copy(value), from);
+  }
+
+  holds(row: Row): boolean {
+    return this.#find(row) >= 0;
+  }
+
+  /** Like `valueIn`, but even a primitive gets a position in the lists. */
+  hold(row: Row): unknown {
+    const value = this.valueIn(row);
+    return this.holds(row) ? value : this.#hold(row, value, this.copies.inner.length);
   }
 
   set(name: string, value: unknown): void {

@@ -13,6 +13,10 @@ export class Overlay {
   readonly changed = new Map<string, Row | undefined>();
   /** The rows after those of the real table, as they were added. No order is used twice, or an iterator would miss a new entry. */
   readonly added: Row[] = [];
+  /** The name of the row in each change, in order. */
+  readonly changes: string[] = [];
+  /** What lookups have sorted so far, by their `keyOf` (indexes/changed-entries.ts). */
+  sorted: Map<unknown, object> | undefined;
   readonly #lastOrder: number;
 
   constructor(id: number, base: RowTable | undefined) {
@@ -36,6 +40,7 @@ export class Overlay {
     if (row !== undefined && row.order !== former?.order) this.added.push(row);
     this.size += Number(row !== undefined) - Number(former !== undefined);
     this.changed.set(name, row);
+    this.changes.push(name);
     return former;
   }
 

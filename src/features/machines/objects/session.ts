@@ -16,14 +16,15 @@ import { Collection, type Owner, SET } from './collection.js';
 import { Copies } from './copies.js';
 import { encode, stepTo, typeOf } from './encoder.js';
 import type { Overlay, Overlays } from './overlay.js';
-import { Fields, type Lookup, MapView, SetView } from './views.js';
+import type { Reads } from './reads.js';
+import { Fields, type Lookups, MapView, SetView } from './views.js';
 
 /** A change that the real table gets if the command succeeds. */
 export type Write = readonly [table: number, name: string, row: Row | undefined];
 
 /** What a session uses of its machine. */
 export interface Host {
-  readonly lookup: Lookup;
+  readonly indexes: Lookups;
   /** Called when the state or the context is used after its function has returned. It may throw. */
   usedLate(): void;
 }
@@ -51,6 +52,12 @@ export class Session implements Owner {
   hasChanged = false;
   isQuery = false;
   isOpen = true;
+  /** Whether its function can run again, which `migrate` can't. */
+  canWait = true;
+  /** Set if it must run again when an index is ready. The function might catch an error, so none says that. */
+  waitsForIndex = false;
+  /** Only a watched query has this. */
+  reads: Reads | undefined;
   readonly #host: Host;
   #proxy: object | undefined;
 
@@ -91,7 +98,7 @@ export class Session implements Owner {
     if (tag === undefined) return undefined;
     const entries = new Collection(this, this.overlays.of(tag.v), this.fields.copies);
     this.opened.set(entries, name);
-    return tag.$ === 'MapRows' ? new MapView(entries, this.#host.lookup) : new SetView(entries);
+    return tag.$ === 'MapRows' ? new MapView(entries, this.#host.indexes) : new SetView(entries);
   }
 
   mustBeOpen(): void {

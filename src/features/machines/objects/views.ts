@@ -1,13 +1,15 @@
 // What the app's functions get as their state: objects that behave like a Map, a Set or a plain object, but have a row for each
 // entry, and belong to that one call.
 import { inspect } from 'node:util';
-import { type IndexKey, SORTED, type Sorted } from '../../../../packages/client/src/define-index.js';
+import { type AnyIndex, type Bounds, SORTED } from '../../../../packages/client/src/define-index.js';
 import type { Row } from '../rows/row-table.js';
 import type { Collection } from './collection.js';
 import { Cursor } from './overlay.js';
 
-/** Returns the keys in the order of an index, or undefined if the caller must scan. */
-export type Lookup = (collection: Collection, keyOf: unknown, start: IndexKey) => Sorted | undefined;
+export interface Lookups {
+  /** Returns the keys in the order of an index, or undefined if the caller must scan. */
+  lookup(collection: Collection, keyOf: AnyIndex['keyOf'], bounds: Bounds): unknown[] | undefined;
+}
 
 /** Returns the collection of a MapView or a SetView, and undefined for anything else. */
 export let collectionOf: (value: unknown) => Collection | undefined;
@@ -27,6 +29,7 @@ class Steps {
     this.#collection = collection;
     this.#part = part;
     this.#cursor = new Cursor(collection.overlay);
+    collection.willRead(part === 'value' || part === 'entry' ? 'values' : 'names');
   }
 
   next(): IteratorResult<unknown> {
@@ -65,7 +68,7 @@ abstract class View {
   }
 
   get size(): number {
-    this.#collection.owner.mustBeOpen();
+    this.#collection.willRead('names');
     return this.#collection.overlay.size;
   }
 
@@ -94,12 +97,12 @@ abstract class View {
 
 export class MapView extends View {
   readonly #rows: Collection;
-  readonly #lookup: Lookup;
+  readonly #indexes: Lookups;
 
-  constructor(collection: Collection, lookup: Lookup) {
+  constructor(collection: Collection, indexes: Lookups) {
     super(collection);
     this.#rows = collection;
-    this.#lookup = lookup;
+    this.#indexes = indexes;
   }
 
   get(key: unknown): unknown {
@@ -123,8 +126,8 @@ export class MapView extends View {
     return this.entries();
   }
 
-  [SORTED](keyOf: unknown, start: IndexKey): Sorted | undefined {
-    return this.#lookup(this.#rows, keyOf, start);
+  [SORTED](keyOf: AnyIndex['keyOf'], bounds: Bounds): unknown[] | undefined {
+    return this.#indexes.lookup(this.#rows, keyOf, bounds);
   }
 
   [inspect.custom](): unknown {
@@ -217,7 +220,7 @@ export class Fields implements ProxyHandler<object> {
 
   /** The detour through an object puts integers first. */
   ownKeys(): string[] {
-    this.#rows.owner.mustBeOpen();
+    this.#rows.willRead('names');
     return Object.keys(Object.fromEntries(Array.from(this.#rows.overlay, ({ name }) => [name, 0])));
   }
 

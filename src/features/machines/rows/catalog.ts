@@ -15,6 +15,7 @@
 import type { Millis } from '../../../core/ids.js';
 import type { Process, Rewrite, RewriteFailure } from '../../../state/app-machines.js';
 import { RowFormat } from '../../../state/tables/row-format.js';
+import { RowListeners } from '../../../state/tables/row-listeners.js';
 import { Table } from '../../../state/tables/table.js';
 import type { Tables } from '../../../state/tables/tables.js';
 import { ROWS, RowTable } from './row-table.js';
@@ -55,6 +56,8 @@ const NO_HEAD: Head = {
   ...{ rewrite: null, failure: null },
 };
 
+const SEEN_BY_QUERIES = ['version', 'isWhole', 'declared', 'fields', 'shared'] as const;
+
 const HEADS = {
   kind: 'machine',
   format: new RowFormat<Head>(
@@ -89,6 +92,8 @@ export function timersKind(machine: string, id: number): string {
 export class Catalog {
   /** All heads, including tentative changes. */
   readonly heads = new Map<string, Head>();
+  /** The watches of queries, by the topics of row-table.ts, and by the name of a machine for its layout. */
+  readonly watches = new RowListeners();
   readonly #heads: Table<Head>;
   readonly #directory: Table<{ readonly exists: boolean }>;
   readonly #tables: Tables;
@@ -100,6 +105,9 @@ export class Catalog {
     this.#heads = new Table<Head>(tables, {
       ...HEADS,
       onChange: (_, next, name) => void (next === undefined ? this.heads.delete(name) : this.heads.set(name, next)),
+      onCommit: (former, next, name) => {
+        if (SEEN_BY_QUERIES.some((member) => former?.[member] !== next?.[member])) this.watches.notify(name);
+      },
     });
     this.#directory = new Table(tables, {
       ...DIRECTORY,
@@ -163,7 +171,7 @@ export class Catalog {
   #open(kind: string): RowTable | TimerTable {
     let opened = this.#opened.get(kind);
     if (opened === undefined) {
-      opened = kind.includes('!') ? new TimerTable(this.#tables, kind) : new RowTable(this.#tables, kind);
+      opened = kind.includes('!') ? new TimerTable(this.#tables, kind) : new RowTable(this.#tables, kind, this.watches);
       this.#opened.set(kind, opened);
     }
     return opened;

@@ -1,4 +1,5 @@
 import { type MemberFormat, RowFormat } from '../../../state/tables/row-format.js';
+import type { RowListeners } from '../../../state/tables/row-listeners.js';
 import { SortedList } from '../../../state/tables/sorted-list.js';
 import { Table } from '../../../state/tables/table.js';
 import type { Tables } from '../../../state/tables/tables.js';
@@ -29,21 +30,42 @@ export const ROWS = {
   rowBytes: 190,
 } as const;
 
+/** A reader of a whole table depends on which rows it has, and in which order, or also on their values. */
+export type TablePart = 'names' | 'values';
+
+export function topicOfTable(kind: string, part: TablePart): string {
+  return `${kind} ${part}`;
+}
+
+export function topicOfRow(kind: string, name: string): string {
+  return `${kind}=${name}`;
+}
+
 /** Rows in the order of their insertion. Reading it changes nothing that an interruption could leave half done. */
 export class RowTable {
   readonly table: Table<Row>;
   readonly ordered = new SortedList<Row>((one, other) => one.order - other.order, { isEager: true });
-  /** The indexes of this node's code, by their `keyOf`. Each gets the names of changed rows, including tentative changes. */
-  readonly indexes = new Map<unknown, { touch(name: string): void }>();
+  /** The indexes of this node's code. They get all changes, including tentative ones. */
+  readonly listeners = new Set<(name: string, next: Row | undefined, former: Row | undefined) => void>();
 
-  constructor(tables: Tables, kind: string) {
+  /** `watches` only gets final changes. */
+  constructor(tables: Tables, kind: string, watches: RowListeners) {
     this.table = new Table<Row>(tables, {
       ...ROWS,
       kind,
       sortedNames: () => this.names(),
       onChange: (former, next, name) => {
         this.ordered.replace(former, next);
-        if (this.indexes.size > 0) for (const index of this.indexes.values()) index.touch(name);
+        if (this.listeners.size > 0) for (const listener of this.listeners) listener(name, next, former);
+      },
+      onCommit: (former, next, name) => {
+        if (watches.isEmpty) return;
+        const isMoved = former?.order !== next?.order;
+        // A shared object that only gains or loses a holder looks the same.
+        if (!isMoved && former?.value === next?.value) return;
+        watches.notify(topicOfRow(kind, name));
+        watches.notify(topicOfTable(kind, 'values'));
+        if (isMoved) watches.notify(topicOfTable(kind, 'names'));
       },
     });
   }

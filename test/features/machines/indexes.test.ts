@@ -1,0 +1,123 @@
+// What indexes cost, and what happens while one is built or fails. index-model.test.ts checks their answers.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { defineIndex, defineMachine } from 'paxmesh';
+import { MachineIndexes } from '../../../src/features/machines/indexes/machine-indexes.js';
+import { interrupter } from '../../../src/features/machines/time-limit.js';
+import { jsonDraft } from '../../../src/state/state-machine.js';
+import { threeNodes } from './three-nodes.js';
+
+type User = { email: string; age: number };
+
+const byEmail = defineIndex(({ email }: User) => {
+  while (email === 'endless');
+  return [email.toLowerCase()];
+});
+let calls = 0;
+const byAge = defineIndex(({ age }: User) => {
+  calls += 1;
+  return [age];
+});
+const initial = () => ({ users: new Map<number, User>() });
+const userOf = (id: number): User => ({ email: `u${id}@example.com`, age: id % 90 });
+
+function appWith(...indexes: object[]) {
+  return defineMachine({
+    name: 'm',
+    initial,
+    indexes: { users: indexes as never[] },
+    apply: {
+      fill({ users }, { count }: { count: number }) {
+        for (const end = users.size + count; users.size < end; ) users.set(users.size, userOf(users.size));
+      },
+      signUp({ users }, { from, to }: { from: number; to: number }) {
+        for (let id = from; id < to; id++)
+          if (!byEmail.first(users, [userOf(id).email])) users.set(users.size, userOf(id));
+        return users.size;
+      },
+      dropYoungest({ users }, { count }: { count: number }) {
+        for (let left = count; left > 0; left--) users.delete(byAge.first(users)?.[0] ?? -1);
+        return [...users.keys()];
+      },
+      put: ({ users }, { id, email }: { id: number; email: string }) => void users.set(id, { email, age: 0 }),
+      find({ users }, { email }: { email: string }) {
+        try {
+          return byEmail.first(users, [email])?.[0] ?? null;
+        } catch {
+          return 'caught';
+        }
+      },
+    },
+    query: {
+      email: ({ users }, { email }: { email: string }) => byEmail.first(users, [email])?.[0] ?? null,
+      age: ({ users }, { age }: { age: number }) => byAge.first(users, [age])?.[0] ?? null,
+    },
+  });
+}
+
+test('one command can look up and add thousands of rows, or remove them in the order of an index', async () => {
+  const { propose } = await threeNodes(appWith(byEmail, byAge), { nodes: ['a'], valueBytesMax: 2 ** 20 });
+  assert.equal(await propose({ type: 'signUp', from: 0, to: 3000 }), 3000);
+  assert.equal(await propose({ type: 'signUp', from: 1500, to: 4500 }), 4500);
+  calls = 0;
+  assert.deepEqual(await propose({ type: 'dropYoungest', count: 4499 }), [4499]);
+  assert.ok(calls < 2 * 4500, `keyOf was called ${calls} times`);
+});
+
+test('commands and queries wait for the first build of their index, and other writes do not', async (t) => {
+  const { cluster, deploy, propose, read, submit } = await threeNodes(appWith(), {
+    nodes: ['a'],
+    valueBytesMax: 2 ** 20,
+  });
+  for (let part = 0; part < 10; part++) await propose({ type: 'fill', count: 4000 });
+  await cluster.result(cluster.group('a').checkpoints.take());
+  const stalled = t.mock.method(MachineIndexes.prototype, 'update', () => false);
+  await deploy([appWith(byEmail)]);
+  const withoutIndex = cluster.node('a').memory.stateBytes;
+
+  const email = userOf(39_999).email;
+  const { machines, proposals } = cluster.group('a');
+  const waiting = [submit({ type: 'find', email }), machines.query('m', { type: 'email', email })] as const;
+  const early = machines.query('m', { type: 'email', email }, { timeoutMs: 100 });
+  await assert.rejects(cluster.result(early), { code: 'catching-up', message: /still building an index of machine m/ });
+  await cluster.result(proposals.submit({ machine: 'log', ...jsonDraft('meanwhile') }));
+  stalled.mock.restore();
+  assert.equal(await read({ type: 'email', email }), 39_999);
+  const [{ result }, { answer }] = await cluster.result(Promise.all(waiting));
+  assert.deepEqual([result, answer], [39_999, 39_999]);
+  assert.ok(cluster.node('a').memory.stateBytes > withoutIndex + 40_000 * 100, 'the index counts as memory');
+});
+
+for (const [fault, email] of [
+  ['throws', null],
+  ['hangs', 'endless'],
+] as const) {
+  test(`if keyOf ${fault} for a row, only the lookups in its index fail, and name the row until it is repaired`, async () => {
+    const { deploy, propose, read } = await threeNodes(appWith(byAge), { nodes: ['a'], machineHooks: { interrupter } });
+    await propose({ type: 'fill', count: 20 });
+    await propose({ type: 'put', id: 7, email });
+    await deploy([appWith(byEmail, byAge)]);
+    const failure = { code: 'machine-failed', message: /an index has failed on state.users.get\(7\)$/ };
+    await assert.rejects(read({ type: 'email', email: userOf(3).email }), failure);
+    assert.equal(await read({ type: 'age', age: 19 }), 19);
+    await propose({ type: 'put', id: 7, email: 'Ada' });
+    assert.equal(await read({ type: 'email', email: 'ada' }), 7);
+    assert.equal(await read({ type: 'email', email: userOf(19).email }), 19);
+  });
+}
+
+test('a command only wakes the watches that have read what it changes', async () => {
+  const { cluster, propose } = await threeNodes(appWith(byEmail), { nodes: ['a'], valueBytesMax: 2 ** 20 });
+  await propose({ type: 'fill', count: 500 });
+  const woken: string[] = [];
+  const emails = [...Array.from({ length: 500 }, (_, id) => userOf(id).email), 'ada', 'bob'];
+  const watches = emails.map((email) =>
+    cluster.group('a').machines.watch('m', { type: 'email', email }, () => woken.push(email)),
+  );
+  await cluster.result(Promise.all(watches.map(({ answer }) => answer)));
+  await propose({ type: 'put', id: 7, email: 'ada' });
+  assert.deepEqual(woken.sort(), ['ada', userOf(7).email]);
+  for (const { stop } of watches) stop();
+  await propose({ type: 'put', id: 8, email: 'bob' });
+  assert.equal(woken.length, 2);
+});
