@@ -10,6 +10,13 @@ export const BYTES_TYPE = 'application/octet-stream';
 /** It's unclear what some bytes are meant to be. The message continues a sentence about them, such as "the body …". */
 export class UnclearBytes extends BadCommand {
   override readonly name = 'UnclearBytes';
+  /** Whether they would be accepted if they were declared as text. */
+  readonly isText: boolean;
+
+  constructor(message: string, bytes: Uint8Array) {
+    super(message);
+    this.isText = isUtf8(bytes);
+  }
 }
 
 /** Returns JSON without the byte order mark that editors on Windows put before it. */
@@ -27,11 +34,11 @@ export function encodingFault(bytes: Uint8Array): string | null {
 export function* guessType(bytes: Buffer): Scan<string> {
   const json = withoutMark(bytes);
   const fault = encodingFault(json);
-  if (fault !== null && isUtf16(bytes)) throw new UnclearBytes(fault);
+  if (fault !== null && isUtf16(bytes)) throw new UnclearBytes(fault, bytes);
   const first = json.subarray(0, JSON_TOKEN_BYTES_MAX).find((byte) => !isBlank(byte));
   const looksLikeJson = first === 0x7b || first === 0x5b;
   if (fault !== null) {
-    if (looksLikeJson) throw new UnclearBytes(`looks like JSON, but ${fault}`);
+    if (looksLikeJson) throw new UnclearBytes(`looks like JSON, but ${fault}`, bytes);
     return BYTES_TYPE;
   }
   try {
@@ -39,7 +46,7 @@ export function* guessType(bytes: Buffer): Scan<string> {
     return JSON_TYPE;
   } catch (error) {
     if (!(error instanceof MalformedJson)) throw error;
-    if (looksLikeJson) throw new UnclearBytes(`looks like JSON, but is ${error.message}`);
+    if (looksLikeJson) throw new UnclearBytes(`looks like JSON, but is ${error.message}`, bytes);
     return TEXT_TYPE;
   }
 }

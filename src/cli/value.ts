@@ -25,6 +25,7 @@ export function readValue(word: string | undefined, { text, bytes }: OptionValue
     return { body, type: withoutPause(guessType(body)) };
   } catch (error) {
     if (!(error instanceof UnclearBytes)) throw error;
-    throw new UsageError(`the value ${error.message}; fix that, or add --text or --bytes to store it as it is`);
+    const flags = error.isText ? '--text or --bytes' : '--bytes';
+    throw new UsageError(`the value ${error.message}; fix that, or add ${flags} to store it as it is`);
   }
 }

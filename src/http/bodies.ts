@@ -193,9 +193,8 @@ async function typeOf(body: Buffer, budget: WorkBudget): Promise<string> {
     return await budget.finish(guessType(body));
   } catch (error) {
     if (!(error instanceof UnclearBytes)) throw error;
-    throw invalidRequest(
-      `the body ${error.message}; fix that, or send Content-Type: text/plain or ${BYTES_TYPE} to store it as it is`,
-    );
+    const types = error.isText ? `text/plain or ${BYTES_TYPE}` : BYTES_TYPE;
+    throw invalidRequest(`the body ${error.message}; fix that, or send Content-Type: ${types} to store it as it is`);
   }
 }
 

@@ -36,7 +36,7 @@ test('standard input is stored as its author meant it, or refused with the cause
   await run('kv put a', '\ufeff{"amount":50}\r\n');
   assert.deepEqual(await kv.get('a'), { amount: 50 });
   const utf16 = Buffer.from('\ufeff{}', 'utf16le');
-  assert.match((await run('kv put a', utf16)).stderr, /the value is UTF-16.*--bytes/);
+  assert.match((await run('kv put a', utf16)).stderr, /the value is UTF-16.*add --bytes/);
   await run('kv put a --bytes', utf16);
   assert.deepEqual(Buffer.from((await kv.get('a')) as Uint8Array), utf16);
   assert.equal((await run('streams append s --text', '[draft')).status, 0);

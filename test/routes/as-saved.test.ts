@@ -51,7 +51,8 @@ test('without a type, a body that might be JSON is refused with the cause and th
   ];
   for (const [body, cause] of causes) {
     assert.match(await stored(body), cause);
-    assert.match(await stored(body), /Content-Type: text\/plain or application\/octet-stream/);
+    const [, advised = ''] = /Content-Type: (.*) to store it/.exec(await stored(body)) ?? assert.fail();
+    for (const type of advised.split(' or ')) assert.deepEqual(await stored(body, type), [type, Buffer.from(body)]);
   }
   assert.deepEqual(await stored('hello {'), ['text/plain', Buffer.from('hello {')]);
 });
