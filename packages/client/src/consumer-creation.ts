@@ -10,7 +10,7 @@ import { isOutage } from './errors.js';
 import type { Requests } from './requests.js';
 import { pause } from './time.js';
 
-export type ConsumerRequests = Requests & Pick<Connection, 'addGate' | 'drain'>;
+export type ConsumerRequests = Requests & Pick<Connection, 'addGate'>;
 
 export interface NewConsumer {
   readonly streamPrefix: string | undefined;

@@ -61,15 +61,20 @@ class Reports {
 
 /**
  * Calls `request` for each connection, so that it starts at the caller's current position. Throws the errors that
- * Retries considers final, except for a mirror. `what` names the stream in messages.
+ * Retries considers final, except for a mirror. `what` names the stream in messages. `isWatch`: the app iterates over it.
  */
 export async function* frames<Frame>(
   requests: Requests,
   what: string,
   request: () => Request,
   mirroring?: Mirroring,
+  isWatch = mirroring === undefined,
 ): AsyncGenerator<Frame, void> {
-  const { signal, forget } = either(request().signal, requests.closing);
+  const { signal, forget } = either(
+    request().signal,
+    requests.closing,
+    isWatch ? requests.drain.watchesEnded : undefined,
+  );
   const retries = retriesOf(requests.nodes, mirroring?.onError === undefined ? what : null, FIRST_MS);
   const reports = mirroring && new Reports(requests, what, mirroring);
   let isReported = mirroring?.fromStart === true;

@@ -226,6 +226,7 @@ export function whileHeld(requests: Requests, lease: Lease, ifLock: string): Req
   return {
     renewals: requests.renewals,
     closing: requests.closing,
+    drain: requests.drain,
     nodes: requests.nodes,
     command: async (command, options) => {
       lease.check();

@@ -27,6 +27,7 @@
 //    one, so unless the app passes `gid`, the command names the last one that the client has seen, which might be newer than
 //    the position. That's harmless for ETags, which get a new suffix after a restore or recovery (src/state/table-state.ts).
 //    But revisions are reused, and so are ETags if an unrelated cluster takes over the address.
+import type { Drain } from './drain.js';
 import type { Answer, ReadLine } from './exchange.js';
 import type { Nodes, Request } from './nodes.js';
 import type { Renewals } from './renewals.js';
@@ -116,4 +117,5 @@ export interface Requests {
   readonly renewals: Renewals;
   /** Fires when the client is closed. Everything that waits or repeats calls must then stop. */
   readonly closing: AbortSignal;
+  readonly drain: Drain;
 }
