@@ -73,3 +73,9 @@ test('no store is created under a name that was meant for a shell', () => {
     assert.throws(serve({ PAXMESH_STORE: `embedded:${path}` }), /looks like a mistake/, path);
   assert.doesNotThrow(serve({ PAXMESH_STORE: 'embedded:$OLD' }));
 });
+
+test('no store is created under a path for Windows on another system', { skip: process.platform === 'win32' }, () => {
+  machine('.');
+  for (const path of ['C:\\data\\a', 'd:/data', '.\\data'])
+    assert.throws(serve({ PAXMESH_STORE: `embedded:${path}` }), /looks like a mistake/, path);
+});

@@ -10,6 +10,8 @@ import { ConfigError } from './parsers.js';
 
 /** What was meant for a shell: a variable, another user's home, a quote, a comment or a line end. */
 const UNEXPANDED = /\$[\w{(]|%\w+%|^~|["“”]|^'|'$|\s#|\p{Cc}/u;
+/** Outside Windows, such a path is the name of one folder in the working directory, which a container loses. */
+const WINDOWS_PATH = /^[a-z]:[\\/]|\\/i;
 
 /** For `paxmesh serve` and `restore`, which only create a store where the settings say. Throws ConfigError. */
 export function checkStore(config: Config): void {
@@ -29,7 +31,8 @@ export function checkStore(config: Config): void {
       `there is no store in ${directory}; set PAXMESH_STORE=embedded:DIR to the directory of this node's data, or to a new one if it has none yet`,
     );
   }
-  const [found] = UNEXPANDED.exec(store.slice('embedded:'.length)) ?? [];
+  const path = store.slice('embedded:'.length);
+  const [found] = UNEXPANDED.exec(path) ?? (sep === '/' ? WINDOWS_PATH.exec(path) : null) ?? [];
   if (found === undefined) return;
   throw new ConfigError(
     `PAXMESH_STORE would create ${JSON.stringify(directory)}, whose ${JSON.stringify(found)} looks like a mistake; write the plain path`,
