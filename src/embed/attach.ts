@@ -6,7 +6,7 @@ import { AppServer, refuseSecondNode, type WebServer } from './app-server.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { createLog } from './log.js';
 import { NodeEdge } from './node-edge.js';
-import { checkedPrefix, type PaxmeshOptions } from './options.js';
+import { checkedPrefix, OWN_PREFIX, type PaxmeshOptions } from './options.js';
 import { Runtime } from './runtime.js';
 import { closeAtSignal } from './signals.js';
 
@@ -32,7 +32,7 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
   requireHttpServer(server);
   refuseSecondNode(server);
   const { http = options.tokens !== undefined || options.dashboard === true } = options;
-  const prefix = checkedPrefix(options.prefix ?? '/paxmesh');
+  const prefix = checkedPrefix(options.prefix ?? OWN_PREFIX);
   const runtime = new Runtime({ drainMs: DRAIN_MS, ...options, http }, server, createLog(), prefix);
   const appServer = new AppServer(server, runtime.config.drainMs, runtime);
   appServer.share(new NodeEdge(runtime, http));

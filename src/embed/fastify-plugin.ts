@@ -7,7 +7,7 @@ import { EmbeddedNode } from './embedded-node.js';
 import { createLog } from './log.js';
 import { mount } from './mount.js';
 import { NodeEdge } from './node-edge.js';
-import { checkedPrefix, type PaxmeshOptions } from './options.js';
+import { checkedPrefix, OWN_PREFIX, type PaxmeshOptions } from './options.js';
 import { Runtime } from './runtime.js';
 
 declare module 'fastify' {
@@ -23,7 +23,9 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   const prefix = app.prefix + checkedPrefix(options.prefix ?? '');
   // The logger of `Fastify()` writes nothing, and an operator must see what is wrong.
   const log = app.log.level === undefined ? createLog() : app.log;
-  const runtime = new Runtime(options, app.server, log, prefix);
+  // The home page belongs to the app.
+  const page = prefix === app.prefix ? `${OWN_PREFIX}/` : '/';
+  const runtime = new Runtime(options, app.server, log, prefix, page);
   const { drainMs, origins } = runtime.config;
   const server = new AppServer(app.server, drainMs, runtime);
   const edge = new NodeEdge(runtime, options.http !== false);

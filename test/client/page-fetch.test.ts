@@ -73,7 +73,7 @@ test('a page is told why a node refuses a stream', async () => {
   await app.paxmesh.whenReady();
   const browser = await openBrowser();
   after(() => browser.close());
-  const { page, close } = await openTab(browser, url, /40[13]|422|WebSocket/);
+  const { page, close } = await openTab(browser, `${url}/paxmesh/`, /40[13]|422|WebSocket/);
   const said = await page.evaluate<string[]>(`import('/dashboard/client/index.js').then(({ Paxmesh }) => {
     const said = (token, machine) => new Paxmesh({ urls: '${url}', token }).machine(machine).mirror().catch(({ code }) => code);
     return Promise.all([said('wrong', 'seats'), said('letmein', 'seats')]);

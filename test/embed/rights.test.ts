@@ -110,7 +110,7 @@ test('a single server prints the address of its dashboard with its own protocol 
   await app.paxmesh.whenReady();
   assert.match(url, /^https:/);
   assert.ok(
-    lines.some((line) => line.includes(`the dashboard is at ${url}/;`)),
+    lines.some((line) => line.includes(`the dashboard is at ${url}/paxmesh/;`)),
     lines.join(''),
   );
 });
