@@ -1,8 +1,4 @@
-import * as fs from 'node:fs';
-import * as os from 'node:os';
-import { join } from 'node:path';
-import { localNodeDirectories, readLocalNode } from '../../packages/client/src/local-nodes.js';
-import { isPrivate } from '../../packages/client/src/user-files.js';
+import { localNodes } from '../node/local-node-file.js';
 import { print } from '../node/terminal.js';
 import { type Command, CommandFailed, parse } from './command.js';
 
@@ -15,10 +11,7 @@ tokens. A link gives admin rights, so keep it to yourself.`,
 
   async run(args) {
     parse(args, this.options);
-    const links = localNodeDirectories(os)
-      .filter((directory) => fs.existsSync(directory) && isPrivate(fs.lstatSync(directory)))
-      .flatMap((directory) => fs.readdirSync(directory).map((name) => join(directory, name)))
-      .flatMap((path) => readLocalNode(fs, path)?.link ?? []);
+    const links = localNodes().flatMap(({ link }) => link ?? []);
     if (links.length > 0) return print(...links);
     throw new CommandFailed(
       'this user runs no node on this machine whose dashboard needs a link; for paxmesh dev or a node with tokens, open its address',

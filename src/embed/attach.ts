@@ -35,7 +35,7 @@ export async function attach(server: WebServer, options: PaxmeshOptions = {}): P
   const prefix = checkedPrefix(options.prefix ?? OWN_PREFIX);
   const runtime = new Runtime({ drainMs: DRAIN_MS, ...options, http }, server, createLog(), prefix);
   const appServer = new AppServer(server, runtime.config.drainMs, runtime);
-  appServer.share(new NodeEdge(runtime, http));
+  appServer.share(new NodeEdge(runtime));
   const forgetSignals = closeAtSignal(() => close());
   const closeServer = server.close.bind(server);
   let closed: Promise<void> | null = null;

@@ -28,7 +28,7 @@ const plugin: FastifyPluginAsync<PaxmeshOptions> = async (app, options) => {
   const runtime = new Runtime(options, app.server, log, prefix, page);
   const { drainMs, origins } = runtime.config;
   const server = new AppServer(app.server, drainMs, runtime);
-  const edge = new NodeEdge(runtime, options.http !== false);
+  const edge = new NodeEdge(runtime);
   // For an app that is closed before it is ready.
   app.addHook('onClose', () => runtime.close());
   app.decorate('paxmesh', new EmbeddedNode(runtime));

@@ -3,7 +3,12 @@ import * as fs from 'node:fs';
 import * as os from 'node:os';
 import { join } from 'node:path';
 import type { FastifyBaseLogger } from 'fastify';
-import { type LocalNode, localNodeDirectories, localNodeFile } from '../../packages/client/src/local-nodes.js';
+import {
+  type LocalNode,
+  localNodeDirectories,
+  localNodeFile,
+  readLocalNode,
+} from '../../packages/client/src/local-nodes.js';
 import { isPrivate, readPrivate } from '../../packages/client/src/user-files.js';
 import { messageOf } from '../base/message-of.js';
 
@@ -14,7 +19,7 @@ export interface SavedFile {
 
 /**
  * Must be called after the node has begun to listen, or clients would send its token to another process on that port. If the file can't be
- * saved, this logs an error and returns null, because the other members still need the node.
+ * saved, this logs that and returns null, because the other members still need the node.
  */
 export function saveLocalNode(node: Omit<LocalNode, 'pid'>, log: FastifyBaseLogger): SavedFile | null {
   const text = `${JSON.stringify({ pid: process.pid, ...node })}\n`;
@@ -26,9 +31,22 @@ export function saveLocalNode(node: Omit<LocalNode, 'pid'>, log: FastifyBaseLogg
       failures.push(messageOf(error));
     }
   }
+  if (node.app !== undefined && node.link === undefined) {
+    const detail = `commands need --url and a token for this app, because its address cannot be saved (${failures.join('; ')})`;
+    log.info({ note: 'address-not-saved', detail }, detail);
+    return null;
+  }
   const detail = `nobody can sign in to this node, because its credential cannot be saved (${failures.join('; ')}); set PAXMESH_TOKENS`;
   log.error({ note: 'credential-not-saved', detail }, detail);
   return null;
+}
+
+/** Returns the nodes that this user runs on this machine, and that have saved a file. */
+export function localNodes(): readonly LocalNode[] {
+  return localNodeDirectories(os)
+    .filter((directory) => fs.existsSync(directory) && isPrivate(fs.lstatSync(directory)))
+    .flatMap((directory) => fs.readdirSync(directory).map((name) => join(directory, name)))
+    .flatMap((path) => readLocalNode(fs, path) ?? []);
 }
 
 function save(directory: string, name: string, text: string): SavedFile {

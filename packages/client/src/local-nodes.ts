@@ -1,15 +1,27 @@
 // Each node without tokens saves a credential in a file that only its user can read, as Jupyter does, because other users of the
-// machine can reach 127.0.0.1 too. This reads those files, and src/node/local-node-file.ts writes them.
+// machine can reach 127.0.0.1 too. This reads those files, and src/node/local-node-file.ts writes them. Every app saves one, so that
+// commands in its folder find it.
 import { type FileSystem, homeOfUser, type OperatingSystem, readPrivate, userId } from './user-files.js';
 
 export interface LocalNode {
   readonly pid: number;
-  /** Such as `http://127.0.0.1:7001`. */
+  /** Such as `http://127.0.0.1:7001`, or `unix:PATH`. */
   readonly origin: string;
-  /** An admin token that only this process accepts. Apps have none. */
+  /** An admin token that only this process accepts. */
   readonly token?: string | undefined;
   /** Opens the dashboard with admin rights. */
   readonly link?: string | undefined;
+  readonly app?: LocalApp | undefined;
+}
+
+/** The app that a node is embedded in. */
+export interface LocalApp {
+  /** The folder of its package.json, or else its working directory. */
+  readonly folder: string;
+  /** The same text for all apps that were started as members of one cluster. */
+  readonly cluster: string;
+  /** The path in front of `/v1`, or null if the app doesn't serve the HTTP API. */
+  readonly prefix: string | null;
 }
 
 const { process } = globalThis as { readonly process?: { kill(pid: number, signal: 0): void } };

@@ -13,12 +13,12 @@ export function withLocalToken(fetch: Fetch): Fetch {
   const [fs, os] = [builtinModule<FileSystem>('node:fs'), builtinModule<OperatingSystem>('node:os')];
   if (fs === undefined || os === undefined) return fetch;
   let directories: readonly string[] | undefined;
-  const find = (origin: string): LocalNode | undefined => {
+  const find = (origin: string, path: string): LocalNode | undefined => {
     directories ??= localNodeDirectories(os);
     for (const address of addressesOf(origin)) {
       for (const directory of directories) {
         const node = readLocalNode(fs, `${directory}/${localNodeFile(address)}`);
-        if (node?.origin === address && node.token !== undefined) return node;
+        if (node?.origin === address && node.token !== undefined && isForNode(node, path)) return node;
       }
     }
     return undefined;
@@ -33,7 +33,7 @@ export function withLocalToken(fetch: Fetch): Fetch {
       const url = (origin.startsWith('https:') ? origin : node.origin) + path;
       return fetch(url, { ...init, headers: { ...init.headers, authorization: `Bearer ${node.token}` } });
     };
-    const node = open.has(origin) ? undefined : find(origin);
+    const node = open.has(origin) ? undefined : find(origin, path);
     const response = await send(node).catch((error: unknown) => {
       open.delete(origin);
       throw error;
@@ -42,7 +42,7 @@ export function withLocalToken(fetch: Fetch): Fetch {
     if (response.status !== UNAUTHENTICATED) return response;
     // The node may have started since the lookup.
     open.delete(origin);
-    const started = find(origin);
+    const started = find(origin, path);
     if (started === undefined || started.token === node?.token) return response;
     await response.body?.cancel();
     return send(started);
@@ -51,6 +51,11 @@ export function withLocalToken(fetch: Fetch): Fetch {
     const [origin] = LOOPBACK.exec(String(input)) ?? [];
     return origin === undefined ? fetch(input, init) : ask(origin, String(input).slice(origin.length), init);
   };
+}
+
+/** An app's own routes must not get the token, because they might log it, or pass the request to another server. */
+function isForNode({ app }: LocalNode, path: string): boolean {
+  return app === undefined || (app.prefix !== null && path.startsWith(`${app.prefix}/v1/`));
 }
 
 function addressesOf(origin: string): readonly string[] {

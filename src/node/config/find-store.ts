@@ -66,6 +66,11 @@ export function withAppStore(config: Config, script = entryScript()): Config {
   return Object.freeze({ ...config, store: `embedded:${directory}` });
 }
 
+/** Returns the folder of the project that a script or a folder belongs to, or else the working directory. */
+export function projectFolder(path = entryScript()): string {
+  return (path === undefined ? null : projectOf(path)) ?? process.cwd();
+}
+
 /** PM2 runs its own script, which then loads the app's. */
 function entryScript(): string | undefined {
   const [, script] = process.argv;
