@@ -7,8 +7,17 @@ import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { createTestNode } from 'paxmesh/test';
+import { cleanEnvironment } from '../cluster/node-process.js';
 
 const ROOT = fileURLToPath(new URL('.', import.meta.resolve('#package.json')));
+
+test('the test of docs/developing.md passes', async () => {
+  const page = await readFile(join(ROOT, 'docs/developing.md'), 'utf8');
+  const [, program = ''] = /^```js\n([\s\S]*?)^```$/m.exec(page) ?? assert.fail();
+  const flags = ['--test-reporter=tap', '--input-type=module', '--eval', program];
+  const { stdout } = await promisify(execFile)(process.execPath, flags, { cwd: ROOT, env: cleanEnvironment() });
+  assert.match(stdout, /^ok 1 /m);
+});
 
 test('the typed machines of docs/state-machines.md compile and run', async (context) => {
   // Inside the build, so that the programs can import the packages by their names.
