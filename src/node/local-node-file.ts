@@ -8,6 +8,7 @@ import {
   localNodeDirectories,
   localNodeFile,
   readLocalNode,
+  startOf,
 } from '../../packages/client/src/local-nodes.js';
 import { isPrivate, readPrivate } from '../../packages/client/src/user-files.js';
 import { messageOf } from '../base/message-of.js';
@@ -21,11 +22,12 @@ export interface SavedFile {
  * Must be called after the node has begun to listen, or clients would send its token to another process on that port. If the file can't be
  * saved, this logs that and returns null, because the other members still need the node.
  */
-export function saveLocalNode(node: Omit<LocalNode, 'pid'>, log: FastifyBaseLogger): SavedFile | null {
-  const text = `${JSON.stringify({ pid: process.pid, ...node })}\n`;
+export function saveLocalNode(node: Omit<LocalNode, 'pid' | 'started'>, log: FastifyBaseLogger): SavedFile | null {
+  const { pid } = process;
   const failures: string[] = [];
   for (const directory of localNodeDirectories(os)) {
     try {
+      const text = `${JSON.stringify({ pid, started: startOf(fs, pid), ...node })}\n`;
       return save(directory, localNodeFile(node.origin), text);
     } catch (error) {
       failures.push(messageOf(error));

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import type { PaxmeshOptions } from '../../src/index.js';
@@ -48,8 +49,14 @@ test('a command that cannot choose or reach the app says what to type', async ()
   const env = { PAXMESH_TOKEN: '0123456789abcdef' };
   assert.equal((await paxmesh(['kv', 'add', 'visits', '1', '--url', url], { cwd, env })).stdout, '1\n');
 
-  // Its file stays, but no longer counts.
+  // Its file stays, but no longer counts, even if another process gets its id.
   closed.app.kill('SIGKILL');
   await once(closed.app, 'exit');
+  if (process.platform === 'linux') {
+    const directory = join(userInfo().homedir, '.paxmesh-nodes');
+    const name = readdirSync(directory).find((each) => each.endsWith(`-${closed.port}.json`)) ?? assert.fail();
+    const saved = JSON.parse(readFileSync(join(directory, name), 'utf8'));
+    writeFileSync(join(directory, name), JSON.stringify({ ...saved, pid: process.pid }));
+  }
   assert.match((await paxmesh(['status'], { cwd })).stderr, /unauthenticated: .*PAXMESH_TOKEN/);
 });
