@@ -1,7 +1,7 @@
 // Tokens that are created, listed and removed while the cluster runs.
 import { createHash, randomBytes } from 'node:crypto';
 import type { FastifyPluginAsync } from 'fastify';
-import { LOCAL_TOKEN } from '../../src/http/access.js';
+import { KEY_TOKEN, LOCAL_TOKEN, OWN_TOKEN } from '../../src/http/access.js';
 import { operations } from '../../src/http/operations.js';
 import { PaxmeshError } from '../../src/http/schemas/problem.js';
 import { NewToken } from '../../src/http/schemas/token.js';
@@ -30,7 +30,7 @@ const tokenRoutes: FastifyPluginAsync = async (app) => {
     problems: [401, 403],
     handler: () => {
       const configured = app.configuredTokens
-        .filter(({ name }) => name !== LOCAL_TOKEN)
+        .filter(({ name }) => ![KEY_TOKEN, LOCAL_TOKEN, OWN_TOKEN].includes(name))
         .map(({ name, role }) => ({ name, role, group: null, configured: true }));
       const stored = app.node.tokens.list.map(({ name, role, group }) => ({ name, role, group, configured: false }));
       return { tokens: [...configured, ...stored] };
