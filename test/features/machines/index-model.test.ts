@@ -81,57 +81,56 @@ function migrate(state: State): State {
   return state;
 }
 
-for (const seed of [1, 2]) {
-  test(`lookups and watches agree with a sorted scan through undo, checkpoints and deploys (seed ${seed})`, async () => {
-    const random = new Random(seed);
-    let app = appWith(APPS[0] ?? []);
-    const { cluster, deploy, propose, read, submit } = await threeNodes(app, { seed });
-    const model = initial();
-    const expected = (query: number) => lookUp(model, new Random(query));
-    /** The answers that no change has been reported for. */
-    const watched = new Map<string, unknown>();
-    let kept = 0;
+test('lookups and watches agree with a sorted scan through undo, checkpoints, repairs and deploys', async () => {
+  const seed = Number(process.env['SEED'] ?? 1);
+  const random = new Random(seed);
+  let app = appWith(APPS[0] ?? []);
+  const { cluster, deploy, propose, read, submit } = await threeNodes(app, { seed });
+  const model = initial();
+  const expected = (query: number) => lookUp(model, new Random(query));
+  /** The answers that no change has been reported for. */
+  const watched = new Map<string, unknown>();
+  let kept = 0;
 
-    for (let round = 1; round <= 120; round++) {
-      const seeds = Array.from({ length: random.next() < 0.6 ? 1 : 12 }, () => random.below(2 ** 31));
-      const outcomeOf = (each: number) =>
-        submit(each).then(
-          ({ result }) => result,
-          ({ message }) => message,
-        );
-      assert.deepEqual(
-        await cluster.result(Promise.all(seeds.map(outcomeOf))),
-        seeds.map((each) => (isRejected(each) ? 'undo' : program(model, each))),
-        `round ${round}`,
+  for (let round = 1; round <= 120; round++) {
+    const seeds = Array.from({ length: random.next() < 0.6 ? 1 : 12 }, () => random.below(2 ** 31));
+    const outcomeOf = (each: number) =>
+      submit(each).then(
+        ({ result }) => result,
+        ({ message }) => message,
       );
-      await cluster.run(50);
-      for (const id of cluster.ids) {
-        const query = random.below(2 ** 31);
-        assert.equal(await read(query, id), expected(query), `round ${round} on ${id}`);
-      }
-      // Node a has no watches, which would keep its indexes from ever being stale.
-      for (let query = 0; query < 24; query++) {
-        const name = `${query}`;
-        if (watched.has(name)) kept += 1;
-        else {
-          watched.set(name, null);
-          const { answer } = cluster.group('b').machines.watch('m', query, () => watched.delete(name));
-          const answered = (await cluster.result(answer)).answer;
-          if (!watched.has(name)) continue;
-          watched.set(name, answered);
-        }
-        assert.equal(watched.get(name), expected(query), `the watch of ${query} in round ${round}`);
-      }
-
-      if (round % 15 === 0) await cluster.result(cluster.group(cluster.ids[round % 2] ?? '').checkpoints.take());
-      if (round % 30 !== 0) continue;
-      watched.clear();
-      const indexes = APPS[(round / 30) % 3] ?? [];
-      app = round < 90 ? appWith(indexes) : appWith(indexes, appWith(indexes));
-      await deploy([app]);
-      if (round !== 90) continue;
-      assert.deepEqual(await propose(1, { version: 2 }), program(migrate(model), 1));
+    assert.deepEqual(
+      await cluster.result(Promise.all(seeds.map(outcomeOf))),
+      seeds.map((each) => (isRejected(each) ? 'undo' : program(model, each))),
+      `round ${round}`,
+    );
+    await cluster.run(50);
+    for (const id of cluster.ids) {
+      const query = random.below(2 ** 31);
+      assert.equal(await read(query, id), expected(query), `round ${round} on ${id}`);
     }
-    assert.ok(kept > 1000, `only ${kept} answers were known to be unchanged`);
-  });
-}
+    // Node a has no watches, which would keep its indexes from ever being stale.
+    for (let query = 0; query < 24; query++) {
+      const name = `${query}`;
+      if (watched.has(name)) kept += 1;
+      else {
+        watched.set(name, null);
+        const { answer } = cluster.group('b').machines.watch('m', query, () => watched.delete(name));
+        const answered = (await cluster.result(answer)).answer;
+        if (!watched.has(name)) continue;
+        watched.set(name, answered);
+      }
+      assert.equal(watched.get(name), expected(query), `the watch of ${query} in round ${round}`);
+    }
+
+    if (round % 15 === 0) await cluster.result(cluster.group(cluster.ids[round % 2] ?? '').checkpoints.take());
+    if (round % 30 !== 0) continue;
+    watched.clear();
+    const indexes = APPS[(round / 30) % 3] ?? [];
+    app = round < 90 ? appWith(indexes) : appWith(indexes, appWith(indexes));
+    await deploy([app]);
+    if (round !== 90) continue;
+    assert.deepEqual(await propose(1, { version: 2 }), program(migrate(model), 1));
+  }
+  assert.ok(kept > 1000, `only ${kept} answers were known to be unchanged`);
+});

@@ -98,7 +98,7 @@ const IN_INDEXES: readonly Mutant[] = Object.entries({
     name,
     changes,
     'test/features/machines/index-model.test.ts',
-    'lookups and watches agree with a sorted scan through undo, checkpoints and deploys (seed 1)',
+    'lookups and watches agree with a sorted scan through undo, checkpoints, repairs and deploys',
   ),
 );
 
