@@ -158,7 +158,7 @@ export interface Admitting {
 
   /**
    * Approximate memory of the state in bytes. The total over all machines has a limit, so that every node can hold the
-   * state. Without this, a node only notices a large state when it measures the memory of its process.
+   * state. Default: the size of its last snapshot, or 0 if it has its own database.
    */
   readonly stateBytes?: number;
 }

@@ -12,7 +12,6 @@ test('clients that fill the memory crash no node, and every node can restart', a
   const cluster = keep(await startSmall([200, 200, 140]));
   const { calls, isFull } = await fillMemory(cluster, READY_MS, true);
   assert.ok(isFull, JSON.stringify(calls));
-  // A node measures the memory of machines that do not report theirs, at first together with everything in progress.
   await eventually('the state fits into the smallest node', async () => {
     const [first, , smallest] = await stateSizes(cluster);
     assert.ok(first !== undefined && smallest !== undefined && smallest.bytesMax < first.bytesMax);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PaxmeshError } from '../../src/engine/errors.js';
+import type { StateMachine } from '../../src/state/state-machine.js';
 import { Cluster } from '../sim/cluster.js';
 import { loneNode } from './single-node.js';
 
@@ -79,21 +80,42 @@ test('large requests that all nodes accept concurrently fit in memory together',
   assert.equal(taken.length, 3);
 });
 
-test('a state machine that does not report its size is noticed when the memory of the process is measured', async () => {
-  let measured: (bytes: number) => void = () => assert.fail('nothing listens');
-  const machine = { name: 'notes', apply: () => ({ result: null }) };
-  const onMeasured = (listener: typeof measured) => {
-    measured = listener;
+test('a machine that does not report its size counts as its last snapshot, which follows its growth and its deletes', async () => {
+  const notes = (): StateMachine => {
+    let kept = 0;
+    return {
+      name: 'notes',
+      apply({ bytes }) {
+        kept = bytes.length > 2 ? kept + bytes.length : 0;
+        return { result: kept };
+      },
+      addsState: ({ bytes }) => bytes.length > 2,
+      snapshot: () => [Buffer.alloc(kept)],
+      async restore(chunks) {
+        let bytes = 0;
+        for await (const { length } of chunks) bytes += length;
+        return () => {
+          kept = bytes;
+        };
+      },
+    };
   };
-  const memory = { stateBytesMax: 20_000, onMeasured };
-  const { node } = await loneNode({ machines: [machine], memory });
-  const { proposals } = node.group('main') ?? assert.fail('the group is missing');
-  await proposals.submit(json('notes', {}));
-  measured(21_000);
-  await assert.rejects(proposals.submit(json('notes', {})), { code: 'state-full' });
-  measured(10_000);
-  await proposals.submit(json('notes', {}));
-  node.close();
+  const cluster = await Cluster.start({ nodes: ['a'], machines: () => [notes()], stateBytesMax: { a: 4e6 } });
+  const send = async (command: object) => {
+    const sent = cluster.group('a').proposals.submit(json('notes', command));
+    const outcome = await cluster.result(sent.then(({ result }) => result).catch(({ code }) => code));
+    await cluster.run(1000);
+    return outcome;
+  };
+  const note = ['x'.repeat(50_000)];
+  for (let count = 0; (await send(note)) !== 'state-full'; count++)
+    assert.ok(count < 85, 'the state exceeds its limit');
+  cluster.kill('a');
+  await cluster.startNode('a');
+  await cluster.run(15_000);
+  assert.equal(await send(note), 'state-full');
+  assert.equal(await send({}), 0);
+  assert.equal(await send(note), 50_004);
 });
 
 test('idempotency keys leave memory for the rest of the state', async () => {

@@ -123,7 +123,7 @@ export class TestGroup {
       store: this.store,
       transport,
       capacity: new StoreCapacity(this.store, options.clock ?? this.clock),
-      memory: new MemoryBudget(UNLIMITED, () => true),
+      memory: new MemoryBudget(UNLIMITED),
       clock: options.clock ?? this.clock,
       loop: {
         isResuming: false,

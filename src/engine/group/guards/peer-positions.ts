@@ -249,7 +249,7 @@ export class PeerPositions {
     const origin = this.#ownOrigin === 'stored' && hasChecked ? this.#group.origin : null;
     const known = this.#positionOf(to, tracker.storeOf(to));
     const hasLostVotes = tracker.lostVote !== null;
-    const { reportedMax: stateBytesMax } = memory;
+    const { stateBytesMax } = memory;
     const { reported: machines, others: reports } = this.#group.reports;
     loop.send(to, { type: 'position', epoch, origin, known, hasLostVotes, ask, stateBytesMax, machines, reports });
   }

@@ -61,7 +61,7 @@ export class ProgressReports {
     if (room < SPACE_LEVEL.all) this.advanced(now);
     const { lastChosen } = this.#group.logCache;
     const { storedThrough } = this.#positions;
-    const stateBytesMax = this.#group.memory.reportedMax;
+    const { stateBytesMax } = this.#group.memory;
     const missingBytes = this.#group.tracker.missingBytesAt(this.#group.self);
     const report: Progress = {
       type: 'progress',
