@@ -94,7 +94,10 @@ test('a request only reaches the app once attach has returned its node', async (
 test('a second node cannot use the folder until the first one is closed', async () => {
   const folder = scratchDirectory();
   const first = await withStore(folder, createServer());
-  await assert.rejects(withStore(folder, createServer()), { name: 'StoreUnusable', message: /cannot share a store/ });
+  await assert.rejects(withStore(folder, createServer()), {
+    name: 'StoreUnusable',
+    message: /in use by another process: stop that first/,
+  });
   await first.kv.put('k', 1);
   await first.close();
   assert.equal(await (await withStore(folder, createServer())).kv.get('k'), 1);

@@ -78,7 +78,7 @@ test('a node with a damaged entry is not ready, and says immediately that a back
   cluster.kill('a');
   await cluster.damageRecord('a', 5);
   await cluster.startNode('a');
-  const advice = /instance 5: .* no other member has it; start it with an empty store, then restore a backup/;
+  const advice = /instance 5: .* no other member has it; stop all nodes, and restore a backup with paxmesh restore/;
   assert.match(problems(cluster).join(), advice);
   await assert.rejects(put(cluster, 20), advice);
   cluster.kill('a');

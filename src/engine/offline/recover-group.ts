@@ -44,7 +44,7 @@ import { afterRecord, type LogEnd, MEMBERSHIP_VARIABLE, newClusterAfter, variabl
 import { repairedLog } from './repaired-log.js';
 
 /** Appended to errors about damage that can't be repaired from this store. */
-const DAMAGE_ADVICE = '; recover another member, or start a node with an empty store and restore a backup';
+const DAMAGE_ADVICE = '; recover another member, or restore a backup with paxmesh restore';
 
 export class NotRecoverable extends Error {
   override readonly name = 'NotRecoverable';
