@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, get, type RequestListener, type Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, describe, it } from 'node:test';
 import { DashboardPort } from '../../src/cli/dev/dashboard-port.js';
 import { freePort } from '../free-port.js';
 import { sendOddRequests } from '../odd-requests.js';
-import { until } from '../until.js';
 
 const servers: Server[] = [];
 after(() => {
@@ -18,7 +17,7 @@ after(() => {
 });
 
 async function node(listener: RequestListener): Promise<number> {
-  const server = createServer(listener).listen(0, '127.0.0.1');
+  const server = createServer({ keepAliveTimeout: 0 }, listener).listen(0, '127.0.0.1');
   servers.push(server);
   await once(server, 'listening');
   return (server.address() as AddressInfo).port;
@@ -31,10 +30,18 @@ async function behind(...nodes: readonly number[]): Promise<string> {
 }
 
 /** Sends a request on a connection of its own. */
-async function ask(url: string, headers = {}, signal?: AbortSignal): Promise<string> {
-  const request = get(url, { agent: false, headers, ...(signal && { signal }) });
+async function ask(url: string, headers = {}): Promise<string> {
+  const request = get(url, { agent: false, headers });
   const [answer] = await once(request, 'response');
   return text(answer);
+}
+
+/** Returns a connection that has had one response, and stays open. */
+async function browserAt(url: string): Promise<Socket> {
+  const socket = connect(Number(new URL(url).port), '127.0.0.1');
+  socket.write('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n');
+  await once(socket, 'data');
+  return socket;
 }
 
 describe('the dashboard of paxmesh dev', () => {
@@ -44,19 +51,22 @@ describe('the dashboard of paxmesh dev', () => {
     assert.equal(await ask(url), 'up');
   });
 
-  it('is served by another node when one never answers', async () => {
-    const paused = await node(() => undefined);
-    const up = await node((_request, response) => response.end('up'));
-    const url = await behind(paused, up);
-    const aborted = get(url, { agent: false }).on('error', () => undefined);
-    await once(servers.at(-2) as Server, 'request');
-    aborted.destroy();
-    await until('the other node answers', () =>
-      ask(url, {}, AbortSignal.timeout(1000)).then(
-        (answer) => answer === 'up',
-        () => false,
-      ),
-    );
+  it('is served by another node when one freezes, and closes the connections to that one', async () => {
+    let isFrozen = false;
+    const first = await node((_request, response) => void (isFrozen || response.end('first')));
+    const url = await behind(first, await node((_request, response) => response.end('second')));
+    const browser = await browserAt(url);
+    isFrozen = true;
+    await once(browser, 'close');
+    assert.equal(await ask(url), 'second');
+  });
+
+  it('closes the idle connections of a browser when it stops, so that the process can exit', async () => {
+    const port = new DashboardPort([await node((_request, response) => response.end('up'))]);
+    const browser = await browserAt(await port.start(0));
+    port.stop();
+    await once(browser, 'close');
+    assert.ok(browser.readableEnded);
   });
 
   it('forwards every header unchanged', async () => {

@@ -1,7 +1,10 @@
-// Keeps the dashboard of `paxmesh dev` at one address while nodes are killed. Passes on the bytes of each connection, so that only
-// the node interprets them.
+// Keeps the dashboard of `paxmesh dev` at one address while nodes are killed or frozen. Passes on the bytes of each connection, so
+// that only the node interprets them.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { isAnswering } from './probe.js';
+
+const CHECK_MS = 1000;
 
 export class DashboardPort {
   /** The ports of all nodes. */
@@ -9,6 +12,9 @@ export class DashboardPort {
   readonly #server: Server;
   /** Index in `#nodes` of the node that gets the next connection. */
   #current = 0;
+  /** The open connections of browsers, with the index of their node, or null until they have one. */
+  readonly #browsers = new Map<Socket, number | null>();
+  #checks: NodeJS.Timeout | undefined;
 
   constructor(nodes: readonly number[]) {
     this.#nodes = nodes;
@@ -23,12 +29,15 @@ export class DashboardPort {
       if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error;
       await this.#listen(0);
     }
+    this.#checks = setInterval(() => void this.#leaveFrozen(), CHECK_MS).unref();
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** Connections end with the nodes. */
+  /** Also closes all connections. A browser keeps idle ones open, and they would keep this process alive. */
   stop(): void {
+    clearInterval(this.#checks);
     this.#server.close();
+    for (const browser of this.#browsers.keys()) browser.destroy();
   }
 
   async #listen(port: number): Promise<void> {
@@ -37,6 +46,8 @@ export class DashboardPort {
   }
 
   async #passOn(browser: Socket): Promise<void> {
+    this.#browsers.set(browser, null);
+    browser.on('close', () => this.#browsers.delete(browser));
     browser.on('error', () => browser.destroy());
     for (let attempts = 0; attempts < this.#nodes.length; attempts++) {
       const index = this.#current;
@@ -51,20 +62,27 @@ export class DashboardPort {
       }
       if (isUp) {
         node.on('error', () => browser.destroy());
-        browser.on('close', () => {
-          // A paused process still accepts connections, but never answers.
-          if (browser.bytesRead > 0 && node.bytesRead === 0) this.#leave(index);
-          node.destroy();
-        });
+        browser.on('close', () => node.destroy());
+        this.#browsers.set(browser, index);
         browser.pipe(node).pipe(browser);
         return;
       }
-      this.#leave(index);
+      if (index === this.#current) this.#current = (index + 1) % this.#nodes.length;
     }
     browser.destroy();
   }
 
-  #leave(index: number): void {
-    if (index === this.#current) this.#current = (index + 1) % this.#nodes.length;
+  /**
+   * A frozen node keeps its connections and accepts new ones, so a browser would wait on each of them in turn. If another node
+   * answers, this closes them, and the browser connects again.
+   */
+  async #leaveFrozen(): Promise<void> {
+    const answers = (index: number) => isAnswering(`http://127.0.0.1:${this.#nodes[index]}`);
+    const used = [...new Set(this.#browsers.values())].filter((index) => index !== null);
+    if ((await Promise.all(used.map(answers))).every(Boolean)) return;
+    const areUp = await Promise.all(this.#nodes.map((_, index) => answers(index)));
+    if (!areUp.includes(true)) return;
+    if (!areUp[this.#current]) this.#current = areUp.indexOf(true);
+    for (const [browser, index] of this.#browsers) if (index !== null && !areUp[index]) browser.destroy();
   }
 }

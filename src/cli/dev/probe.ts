@@ -24,6 +24,14 @@ export async function isReady(url: string): Promise<boolean> {
   return (await whyUnready(url)) === null;
 }
 
+/** Returns whether the process responds at all, in time. */
+export function isAnswering(url: string): Promise<boolean> {
+  return fetch(`${url}/livez`, { method: 'HEAD', signal: AbortSignal.timeout(ANSWER_MS) }).then(
+    () => true,
+    () => false,
+  );
+}
+
 /** Returns null when the node is ready. */
 export async function whyUnready(url: string, token: string | null = null): Promise<string | null> {
   try {
