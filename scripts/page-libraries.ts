@@ -4,6 +4,7 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
+import { build } from 'rolldown';
 import { LIBRARIES } from '../src/http/dashboard-files.js';
 
 const PACKAGES = join(import.meta.dirname, '..', '..', 'node_modules');
@@ -16,6 +17,12 @@ for (const [file, module] of Object.entries(LIBRARIES)) {
 }
 const names = new Set(Object.values(LIBRARIES).map((module) => /^(?:@[^/]+\/)?[^/]+/.exec(module)?.[0] ?? module));
 writeFileSync(join(OUTPUT, 'licenses.txt'), [...names].map(noticeOf).join('\n\n'));
+
+// The dashboard shares its warnings with `paxmesh status`.
+await build({
+  input: fileURLToPath(import.meta.resolve('../src/health/index.js')),
+  output: { file: join(OUTPUT, 'health.js') },
+});
 
 const notice = noticeOf(REFERENCE);
 const noticeFile = join(OUTPUT, 'scalar-license.txt');

@@ -1,21 +1,31 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ClusterNode, GroupStatus, MemberView, NodeStatus, ReadyCheck } from '../engine/views.js';
+import {
+  type ClusterReports,
+  isOnlyStandby,
+  memoryOf,
+  onlyGroup,
+  readConsumerWarnings,
+  reportBy,
+  toleranceOf,
+  warningsOf,
+  workingGroups,
+} from '../health/index.js';
 import { print, printError, printJson } from '../node/terminal.js';
-import { sizeOf } from '../state/retention-advice.js';
 import { CLIENT_OPTIONS, type Client, missingIn, NotServing, parseCall } from './client.js';
 import { type Command, CommandFailed, milliseconds } from './command.js';
-import { machineLines } from './machine-lines.js';
 import { memberLine } from './member-line.js';
 import { switchLines, upgradeLines } from './upgrade-lines.js';
+import { warningLines } from './warning-lines.js';
 
 const POLL_MS = 500;
 
 export const status: Command = {
   usage: [''],
-  description: `Shows a node and its groups with their members and masters. Healthy groups share one line. With
---wait it first waits until all nodes of the cluster can serve, and fails if that takes too long.
-Before you stop a node, add --others: then it only waits for the other nodes, and returns
-immediately if this node cannot serve anyway.`,
+  description: `Shows a node, its groups with their members and masters, and everything that needs attention, such as
+a failing consumer. With --wait it first waits until all nodes of the cluster can serve, and fails if
+that takes too long. Before you stop a node, add --others: then it only waits for the other nodes, and
+returns immediately if this node cannot serve anyway.`,
   options: {
     wait: { type: 'string', value: 'TIME', help: 'how long to wait for all nodes, such as 5m' },
     others: { type: 'boolean', help: 'with --wait: wait only for nodes that must replace this one' },
@@ -35,128 +45,64 @@ immediately if this node cannot serve anyway.`,
     const text = await client.request('GET', isOne ? client.inGroup('') : '/v1/groups');
     if (client.json) return printJson(text);
     const groups = isOne ? [JSON.parse(text) as GroupStatus] : (JSON.parse(text) as { groups: GroupStatus[] }).groups;
-    const node = JSON.parse(await client.request('GET', '/v1/node')) as NodeStatus;
-    const nodes = await nodesOf(client);
+    const node = await get<NodeStatus>(client, '/v1/node');
+    const all = await clusterOf(client);
+    const cluster = isOne ? onlyGroup(all, client.group) : all;
     print(`node ${node.id} at ${node.url}, paxmesh ${node.version}, ${node.store.kind} store`);
-    const well = groups.length > 1 ? groups.filter((each) => isHealthy(each, nodes)) : [];
+    const well = groups.length > 1 ? groups.filter((each) => isHealthy(each, cluster)) : [];
+    const names = well.map(({ group }) => group).join(', ');
     if (well.length > 0)
-      print(
-        `${well.length} ${well.length === 1 ? 'group is' : 'groups are'} healthy: ${well.map(({ group }) => group).join(', ')}`,
-      );
-    const fullest = withFullestAdvice(groups);
-    const warningsOf = (each: GroupStatus) =>
-      each.store.warnings.filter((warning) => each === fullest || !LOW_SPACE.test(warning));
-    const brief = (line: string) => (fullest === undefined ? line : line.replace(LOW_SPACE, '$1'));
-    // Skip the warnings about the node's store settings, which don't indicate a new problem.
-    for (const warning of new Set(well.flatMap(warningsOf)))
-      if (!node.store.warnings.includes(warning)) print(`  ${warning}`);
-    for (const status of groups) {
-      const { group, gid, lastChosen, applied, halted, master, members } = status;
-      if (well.some((other) => other.group === group)) continue;
-      print(`group ${group}  gid ${gid ?? '-'}  last chosen ${lastChosen}  applied ${applied}`);
-      const missing = missingIn(status);
-      if (missing > 0) print(`  OUTDATED: ${node.id} lacks the last ${missing} instances; ask another node, or wait`);
-      if (halted !== null) print(`  HALTED: ${halted}`);
-      for (const warning of warningsOf(status)) print(`  ${warning}`);
-      print(
-        master.node === null ? '  no master' : `  master ${master.node}, lease expires in ${master.expiresInMs} ms`,
-      );
-      for (const member of members) print(memberLine(member) + brief(problemOf(member, group, nodes)));
-    }
-    for (const line of [...fullStores(nodes, node.id).map(brief), ...losses(nodes, groups), ...heldLogs(groups)])
-      print(line);
-    print(stateLine(nodes));
-    for (const line of [...machineLines(groups), ...upgradeLines(nodes), ...switchLines(groups)]) print(line);
+      print(`${well.length} ${well.length === 1 ? 'group has' : 'groups have'} a master and all members: ${names}`);
+    for (const status of groups) if (!well.includes(status)) print(...groupLines(status, node.id, cluster));
+    print(stateLine(cluster.nodes), ...upgradeLines(all.nodes), ...switchLines(groups));
+    const ofConsumers = await readConsumerWarnings(workingGroups(cluster), (path) => get(client, path));
+    print(...warningLines(warningsOf(cluster, ofConsumers, Date.now()), toleranceOf(cluster)));
   },
 };
 
-const MEGABYTE = 1024 * 1024;
-const WARNING_SHARE = 0.8;
-
-/** Shows how much of its memory the state uses, on the node with the least space left. */
-function stateLine(nodes: readonly ClusterNode[]): string {
-  const sizes = nodes.flatMap(({ id, state }) =>
-    state === null ? [] : [{ id, ...state, share: state.bytes / state.bytesMax }],
-  );
-  const [first, ...others] = sizes;
-  if (first === undefined) return 'state unknown';
-  const { id, bytes, bytesMax, share } = others.reduce((full, each) => (each.share > full.share ? each : full), first);
-  const line = `state ${Math.ceil(bytes / MEGABYTE)} of ${Math.floor(bytesMax / MEGABYTE)} MB`;
-  if (share < WARNING_SHARE) return line;
-  return `${line} on ${id}: delete some data, or give all nodes more memory`;
-}
-
-/** Returns a line for each other node whose store is filling up. One that is full has a note in the list of members. */
-function fullStores(nodes: readonly ClusterNode[], self: string): readonly string[] {
-  return nodes.flatMap(({ id, groups: [main] }) => {
-    const check = main?.checks.find(({ name }) => name.endsWith('/store'));
-    return id !== self && main?.store.available && check?.ok && check.code !== null
-      ? `node ${id}: ${check.detail}`
-      : [];
-  });
-}
-
-/** Returns the lost values that only other nodes report. A node only notices a loss when it tries to read those values. */
-function losses(nodes: readonly ClusterNode[], shown: readonly GroupStatus[]): readonly string[] {
-  const unaware = new Set(shown.flatMap(({ group, store }) => (store.warnings.some(isLoss) ? [] : group)));
-  const reports = nodes.flatMap(({ groups }) => groups).filter(({ group }) => unaware.has(group));
-  const lines = reports.flatMap(({ group, store }) =>
-    store.warnings.filter(isLoss).map((loss) => `group ${group}: ${loss}`),
-  );
-  return [...new Set(lines)];
-}
-
-/** Matches a warning about space, and captures it without its advice. */
-const LOW_SPACE = /(the store is (?:nearly )?full[^;]*).*/s;
-
-/**
- * Returns the group with the longest warning about space. All groups of a store have one, but only the group whose streams fill
- * the store names a stream and the commands to run.
- */
-function withFullestAdvice(groups: readonly GroupStatus[]): GroupStatus | undefined {
-  const lengthIn = ({ store }: GroupStatus) => store.warnings.find((warning) => LOW_SPACE.test(warning))?.length ?? 0;
-  return groups.filter((each) => lengthIn(each) > 0).sort((one, other) => lengthIn(other) - lengthIn(one))[0];
-}
-
-function heldLogs(groups: readonly GroupStatus[]): readonly string[] {
-  const lines = groups.flatMap(({ group, heldBy, keptBytes }) =>
-    heldBy
-      ? `group ${group}: streams are filling the store with ${sizeOf(keptBytes)} of log, and the oldest is ${heldBy}`
-      : [],
-  );
-  if (lines.length === 0) return [];
+function groupLines(status: GroupStatus, self: string, cluster: ClusterReports): readonly string[] {
+  const { group, gid, lastChosen, applied, halted, master, members } = status;
+  const missing = missingIn(status);
+  // The warnings only cover members.
+  const isMember = members.some(({ id }) => id === self);
   return [
-    ...lines,
-    '  if you need their events, add space',
-    '  otherwise, delete some: paxmesh streams delete NAME --group GROUP [--before REVISION]',
+    `group ${group}  gid ${gid ?? '-'}  last chosen ${lastChosen}  applied ${applied}`,
+    ...(missing > 0 ? [`  OUTDATED: ${self} lacks the last ${missing} instances; ask another node, or wait`] : []),
+    ...(halted === null || isMember ? [] : [`  HALTED: ${halted}`]),
+    master.node === null ? '  no master' : `  master ${master.node}, lease expires in ${master.expiresInMs} ms`,
+    ...members.map((member) => memberLine(member) + (member.live ? noteOn(member, group, cluster) : '')),
   ];
 }
 
-const isLoss = (warning: string): boolean => warning.startsWith('values-lost');
+/** Shows how much of its memory the state uses, on the node with the least space left. */
+function stateLine(nodes: readonly ClusterNode[]): string {
+  const sizes = nodes.flatMap(({ state }) => state ?? []);
+  const [fullest] = sizes.sort((one, other) => other.bytes / other.bytesMax - one.bytes / one.bytesMax);
+  return `state ${fullest === undefined ? 'unknown' : memoryOf(fullest)}`;
+}
 
-/** Returns whether nothing needs an operator's attention. */
-function isHealthy({ group, halted, master, members, store }: GroupStatus, nodes: readonly ClusterNode[]): boolean {
+/** Returns whether the lines of the group's members would show nothing unusual. */
+function isHealthy({ group, master, members }: GroupStatus, cluster: ClusterReports): boolean {
   return (
-    halted === null &&
-    store.available &&
-    !store.warnings.some(isLoss) &&
     master.node !== null &&
     members.every(
       (member) =>
         member.live &&
         !member.needsReadmission &&
         member.missingBytes === undefined &&
-        problemOf(member, group, nodes) === '',
+        noteOn(member, group, cluster) === '',
     )
   );
 }
 
-/** Returns the first failed check of this member, or that its store is full, for the end of its line. */
-function problemOf({ id }: MemberView, group: string, nodes: readonly ClusterNode[]): string {
-  const report = nodes.find((node) => node.id === id)?.groups.find((each) => each.group === group);
+/** Returns the code of a member's problem, for the end of its line. The warnings explain it. */
+function noteOn({ id }: MemberView, group: string, cluster: ClusterReports): string {
+  // A frozen node keeps its connections, so it counts as up for a while.
+  if (cluster.nodes.some((node) => node.id === id && !node.reachable)) return '  no answer';
+  const report = reportBy(cluster, id, group);
   const failed = report?.checks.find(({ ok }) => !ok);
-  if (failed !== undefined) return `  ${failed.code}: ${failed.detail}`;
-  return report === undefined || report.store.available ? '' : `  ${report.store.warnings.at(-1)}`;
+  if (failed !== undefined) return `  ${failed.code}`;
+  return report === undefined || report.store.available ? '' : '  store full';
 }
 
 /** Prints the reason for waiting whenever it changes. */
@@ -171,20 +117,15 @@ async function untilServing(problemIn: () => Promise<string | null>, waitMs: num
   }
 }
 
-/** Returns why not all nodes can serve, or null. A standby that is down is not needed, and might be gone for good. */
+/** Returns why not all nodes can serve, or null. */
 async function problemOfAny(client: Client): Promise<string | null> {
   try {
-    const nodes = await nodesOf(client);
+    const { nodes } = await clusterOf(client);
     return firstProblem(nodes.filter(({ id, reachable }) => reachable || !isOnlyStandby(id, nodes)));
   } catch (error) {
     if (error instanceof NotServing) return error.message;
     throw error;
   }
-}
-
-function isOnlyStandby(id: string, nodes: readonly ClusterNode[]): boolean {
-  const members = nodes.flatMap(({ groups }) => groups).flatMap((group) => group.members);
-  return members.every((member) => member.id !== id || member.role === 'standby');
 }
 
 /** If a check of a node fails with one of these codes, the others already work without its vote. */
@@ -193,8 +134,8 @@ const LACKS_VOTE: readonly string[] = ['no-quorum', 'needs-readmission', 'not-a-
 /** Returns why this node must not stop yet, or null. */
 async function problemOfOthers(client: Client): Promise<string | null> {
   try {
-    const { id } = JSON.parse(await client.request('GET', '/v1/node')) as NodeStatus;
-    const nodes = await nodesOf(client);
+    const { id } = await get<NodeStatus>(client, '/v1/node');
+    const { nodes } = await clusterOf(client);
     const own = nodes.filter((node) => node.id === id).flatMap(failedChecks);
     if (own.some(({ code }) => code !== null && LACKS_VOTE.includes(code))) return null;
     // If a group is also halted on this node, waiting does not help, because it needs a new version.
@@ -209,9 +150,11 @@ async function problemOfOthers(client: Client): Promise<string | null> {
   }
 }
 
-async function nodesOf(client: Client): Promise<readonly ClusterNode[]> {
-  return (JSON.parse(await client.request('GET', '/v1/cluster')) as { nodes: readonly ClusterNode[] }).nodes;
+async function get<Result>(client: Client, path: string): Promise<Result> {
+  return JSON.parse(await client.request('GET', path)) as Result;
 }
+
+const clusterOf = (client: Client): Promise<ClusterReports> => get(client, '/v1/cluster');
 
 /** `ignored`: names of checks that may fail. */
 function firstProblem(nodes: readonly ClusterNode[], ignored: readonly string[] = []): string | null {

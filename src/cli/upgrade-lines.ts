@@ -1,4 +1,5 @@
 import type { ClusterNode, GroupStatus } from '../engine/views.js';
+import { timeOf } from '../health/index.js';
 
 const AND = new Intl.ListFormat('en-GB');
 
@@ -33,11 +34,4 @@ export function switchLines(groups: readonly Pick<GroupStatus, 'group' | 'machin
     lines.set(machine, `group ${group}: machine ${machine} switches to version ${version} ${when}`);
   }
   return [...lines.values()];
-}
-
-export function timeOf(ms: number): string {
-  const seconds = Math.floor(ms / 1000);
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
-  return seconds < 2 * 86_400 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`;
 }

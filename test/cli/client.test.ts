@@ -5,8 +5,10 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { after, before, describe, test } from 'node:test';
+import type { ClusterNode, GroupStatus } from '../../src/engine/views.js';
 import { FULL } from '../../src/state/system/idempotency-keys.js';
 import { paxmesh } from '../cluster/command.js';
+import { masterAt, member, node as nodeOf, report, storeWith } from '../health/reports.js';
 
 /** Returns the headers of an answer as a node sends it. */
 function typeOf(status: number): { readonly 'content-type': string } {
@@ -34,9 +36,16 @@ describe('a client command', () => {
     return `http://127.0.0.1:${(node.address() as AddressInfo).port}`;
   }
 
-  /** Returns the address of a node that gives these answers. */
-  const nodeWith = (answers: Readonly<Record<string, object>>): Promise<string> =>
-    addressOf(nodeServer(({ url = '' }, response) => response.end(JSON.stringify(answers[url]))));
+  /** Returns the address of a node that gives these reports, and has no consumers. */
+  function nodeWith(id: string, groups: readonly GroupStatus[], nodes: readonly ClusterNode[] = []): Promise<string> {
+    const answers: Readonly<Record<string, object>> = {
+      '/v1/groups': { groups },
+      '/v1/node': { id, url: `http://${id}`, version: '0', store: storeWith() },
+      '/v1/cluster': { nodes, unreachableGroups: [] },
+    };
+    const answerTo = (url: string) => JSON.stringify(answers[url] ?? { items: [], next: null });
+    return addressOf(nodeServer(({ url = '' }, response) => response.end(answerTo(url))));
+  }
 
   before(async () => {
     server.listen(0, '127.0.0.1');
@@ -123,52 +132,23 @@ describe('a client command', () => {
     assert.match(stderr, /not all nodes can serve: node b, group jobs: the group is not created yet\n$/);
   });
 
-  test('shows that the disk of another member is full', async () => {
-    const member = { id: 'c', url: 'http://c', role: 'voter', live: true, lastChosen: 7, needsReadmission: false };
-    const master = { node: 'a', expiresInMs: 1 };
-    const group = { group: 'main', halted: null, master, members: [member], store: { available: true, warnings: [] } };
-    const full = { ...group, checks: [], store: { available: false, warnings: ['the store is full'] } };
-    const answers: Readonly<Record<string, object>> = {
-      '/v1/groups': { groups: [group] },
-      '/v1/node': { id: 'a', url: 'http://a', version: '0', store: { kind: 'embedded' } },
-      '/v1/cluster': { nodes: [{ id: 'c', reachable: true, groups: [full] }] },
-    };
-    const { stdout } = await paxmesh(['status', '--url', await nodeWith(answers)]);
-    assert.match(stdout, / c +voter +up +http:\/\/c {2}7 {2}the store is full$/m);
-  });
-
-  test('shows a store that fills up, values that are being copied, and a loss that another node has noticed', async () => {
-    const member = { id: 'c', url: 'http://c', role: 'voter', live: true, lastChosen: 7, needsReadmission: false };
-    const store = { available: true, warnings: ['the store is nearly full (81%)'] };
-    const well = { halted: null, master: { node: 'a', expiresInMs: 1 }, members: [member], store, checks: [] };
-    const copied = { ...well, group: 'events', members: [{ ...member, missingBytes: 3 * 2 ** 20 }] };
-    const lost = { ...well, group: 'main', store: { available: true, warnings: ['values-lost: no member has them'] } };
-    const url = await nodeWith({
-      '/v1/groups': { groups: [{ ...well, group: 'main' }, copied] },
-      '/v1/node': { id: 'a', url: 'http://a', version: '0', store: { kind: 'embedded', warnings: [] } },
-      '/v1/cluster': { nodes: [{ id: 'c', reachable: true, state: null, protocol: null, groups: [lost] }] },
-    });
+  test('shows the members of a group if one has a full disk or is copying values, and only names the other groups', async () => {
+    const members = [member('c')];
+    const [main, events] = [report({ members }), report({ group: 'events', members })];
+    const copied = report({ group: 'shop', members: [member('c', { missingBytes: 3 * 2 ** 20 })] });
+    const full = { ...main, store: { ...storeWith('the store is full'), available: false } };
+    const url = await nodeWith('a', [main, events, copied], [nodeOf('c', full, events, copied)]);
     const { stdout } = await paxmesh(['status', '--url', url]);
-    assert.match(stdout, /healthy: main\n {2}the store is nearly full \(81%\)$/m);
+    assert.match(stdout, /^1 group has a master and all members: events$/m);
+    assert.match(stdout, / c +voter +up +http:\/\/c {2}7 {2}store full$/m);
     assert.match(stdout, / {2}7 {2}3 MB of values left to copy$/m);
-    assert.match(stdout, /^group main: values-lost/m);
+    assert.match(stdout, /^warning: node c: the store is full$/m);
   });
 
-  test('names the oldest of the streams that fill the store of a healthy group, and gives the advice for the store once', async () => {
-    const groupWith = (group: string, heldBy: string | null, advice: string) => {
-      const store = { available: true, warnings: [`the store is nearly full (81%); ${advice}`] };
-      return { group, heldBy, keptBytes: 3 * 2 ** 20, halted: null, master: { node: 'a' }, members: [], store };
-    };
-    const url = await nodeWith({
-      '/v1/groups': {
-        groups: [groupWith('main', null, 'ask events'), groupWith('events', 'a\nb', 'delete the stream a\nb')],
-      },
-      '/v1/node': { id: 'a', url: 'http://a', version: '0', store: { kind: 'embedded', warnings: [] } },
-      '/v1/cluster': { nodes: [] },
-    });
-    const { stdout } = await paxmesh(['status', '--url', url]);
-    assert.deepEqual(stdout.match(/nearly full.*/g), ['nearly full (81%); delete the stream a\\nb']);
-    assert.match(stdout, /^group events: streams are filling the store with 3 MB of log, and the oldest is a\\nb$/m);
+  test('names the oldest of the streams that fill a store, in one line', async () => {
+    const main = report({ heldBy: 'a\nb', keptBytes: 3 * 2 ** 20, members: [member('a')] });
+    const { stdout } = await paxmesh(['status', '--url', await nodeWith('a', [main], [nodeOf('a', main)])]);
+    assert.match(stdout, /: group main: streams are filling the store with 3 MB of log, and the oldest is a\\nb$/m);
   });
 
   test('resets a consumer with an idempotency key, so that a repeated request moves it only once', async () => {
@@ -178,23 +158,15 @@ describe('a client command', () => {
   });
 
   test('shows the cluster as a node with a master sees it, not as one that is cut off', async () => {
-    const seenBy = (id: string, master: string | null) => {
-      const group = { group: 'main', halted: null, master: { node: master }, members: [], store: { warnings: [] } };
-      const node = { id, url: `http://${id}`, version: '0', store: { kind: 'embedded' } };
-      return nodeWith({ '/v1/groups': { groups: [group] }, '/v1/node': node, '/v1/cluster': { nodes: [] } });
-    };
+    const seenBy = (id: string, master: string | null) => nodeWith(id, [report({ master: masterAt(master) })]);
     const [cutOff, other] = [await seenBy('a', null), await seenBy('b', 'b')];
     assert.match((await paxmesh(['status', '--url', `${cutOff},${other}`])).stdout, /^node b .*\n.*\n {2}master b/);
     assert.match((await paxmesh(['status', '--url', `${cutOff},${cutOff}`])).stdout, /^node a .*\n.*\n {2}no master/);
   });
 
   test('shows the cluster as a node with the whole log sees it, or says that the report is outdated', async () => {
-    const seenBy = (id: string, applied: number) => {
-      const members = [{ id: 'c', url: 'http://c', role: 'voter', live: true, lastChosen: 90_000 }];
-      const group = { group: 'main', applied, halted: null, master: { node: 'c' }, members, store: { warnings: [] } };
-      const node = { id, url: `http://${id}`, version: '0', store: { kind: 'embedded' } };
-      return nodeWith({ '/v1/groups': { groups: [group] }, '/v1/node': node, '/v1/cluster': { nodes: [] } });
-    };
+    const members = [member('c', { lastChosen: 90_000 })];
+    const seenBy = (id: string, applied: number) => nodeWith(id, [report({ applied, members })]);
     const [behind, other] = [await seenBy('a', 50_000), await seenBy('b', 89_999)];
     const { stdout } = await paxmesh(['status', '--url', `${behind},${other}`]);
     assert.match(stdout, /^node b /);

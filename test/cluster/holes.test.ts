@@ -57,7 +57,7 @@ test('one bad bit costs one value, in reads, feeds, backups and restores, until 
   assert.deepEqual(followed, ['one', 'two', 'one', 'two']);
   assert.equal((await stream.read({ from: 4 })).values[0]?.value, 'four');
   assert.match((await cli('feed', '--from', '0')).stderr, RegExp(`instance ${hole}; .* --from ${hole + 1}`));
-  assert.match((await cli('status')).stdout, RegExp(`values-lost: no member can read instance ${hole};`));
+  assert.match((await cli('status')).stdout, RegExp(`values-lost: no member can read instance ${hole}\n`));
 
   const line = RegExp(`group main  HOLE: no member could read instance ${hole}\n`);
   const backup = await cli('backup', 'nightly');

@@ -46,7 +46,7 @@ test('a node whose Redis server is killed turns unready, and lets the others wri
     assert.ok(await reads(node, ''), 'it still reports its status');
     for (const { url } of cluster.nodes) {
       const { stdout } = await paxmesh(['status', '--url', url]);
-      assert.match(stdout, new RegExp(`^  ${node.id} .* store-unavailable: .*Redis`, 'm'));
+      assert.match(stdout, new RegExp(`^  ${node.id} .* store-unavailable$.*: node ${node.id}: [^\n]*Redis`, 'ms'));
       assert.doesNotMatch(stdout, /enableOfflineQueue/);
     }
     assert.ok(await reads(node, '/instances/1'), 'it still shows its log');

@@ -172,7 +172,7 @@ for (const group of ['main', 'other']) {
     assert.match(status, /waits until all machines can be converted/);
     assert.match(
       status,
-      new RegExp(`${group}: machine shop .*state.orders.get\\("gift"\\).voucher is .* Voucher.* migrate`),
+      new RegExp(`${group}: machine shop .*\n .*state.orders.get\\("gift"\\).voucher is .* Voucher.* migrate`),
     );
 
     await node.stop();

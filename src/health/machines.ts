@@ -1,0 +1,69 @@
+// Warnings about the user's machines: failed commands and timers, overdue timers, and migrations.
+import type { GroupStatus, MachineActivity } from '../engine/views.js';
+import type { Warning } from './warning.js';
+import { counted, timeOf } from './words.js';
+
+/** A failure needs attention for as long as the alert PaxmeshMachineFailed fires. A failing timer is retried more often. */
+const RECENT_MS = 3_600_000;
+
+/** Its summary continues "machine NAME". */
+type Finding = Omit<Warning, 'subject' | 'groups'>;
+
+export function machineWarnings({ group, machineActivity }: GroupStatus, nowMs: number): readonly Warning[] {
+  return Object.entries(machineActivity).flatMap(([name, activity]) =>
+    [failureOf(activity, nowMs), overdueOf(activity), migrationOf(activity)].flatMap((finding): Warning | [] => {
+      if (finding === null) return [];
+      const summary = `machine ${name} ${finding.summary}`;
+      return { ...finding, subject: { kind: 'machine', name }, groups: [group], summary };
+    }),
+  );
+}
+
+export function failureOf(
+  { failures, lastFailure }: Pick<MachineActivity, 'failures' | 'lastFailure'>,
+  nowMs: number,
+): Finding | null {
+  if (lastFailure === null) return null;
+  const { instanceId, time, type, isTimer } = lastFailure;
+  const ageMs = time === null ? null : Math.max(0, nowMs - Date.parse(time));
+  const what = `${type === null ? 'a' : `the ${type}`} ${isTimer ? 'timer' : 'command'}`;
+  const count = failures === 1 ? 'its only failure' : `the last of ${failures} failures`;
+  const isRecent = ageMs !== null && ageMs < RECENT_MS;
+  const fix = isTimer ? 'deploy a fix; a timer that fails is tried again' : 'deploy a fix';
+  return {
+    severity: isRecent ? 'warning' : 'notice',
+    summary: `failed on ${what}${ageMs === null ? '' : ` ${timeOf(ageMs)} ago`}`,
+    advice: [
+      { text: `that was ${count}, in instance ${instanceId}` },
+      ...(isRecent ? [{ text: `search the logs for machine-failed, and ${fix}` }] : []),
+    ],
+  };
+}
+
+function overdueOf({ overdueTimers, overdueMs }: MachineActivity): Finding | null {
+  if (overdueTimers === 0) return null;
+  return {
+    severity: 'warning',
+    summary: `has ${counted(overdueTimers, 'overdue timer')}, up to ${timeOf(overdueMs)} late`,
+    advice: [
+      { text: 'timers wait without a quorum, on a full store, if no voter has their code, or if they are too many' },
+    ],
+  };
+}
+
+function migrationOf({ migration }: MachineActivity): Finding | null {
+  // A node of protocol 1 doesn't report this.
+  if (!migration) return null;
+  const { kind, version, node, failure } = migration;
+  const change = kind === 'migrate' ? `migrated to version ${version}` : 'converted to rows';
+  if (failure !== null) {
+    const advice =
+      kind === 'migrate' ? [{ text: 'deploy a fix; until then, it is tried again after growing pauses' }] : [];
+    return { severity: 'warning', summary: `can't be ${change}, and keeps running as it is`, cause: failure, advice };
+  }
+  const summary =
+    node === null
+      ? `is not ${change} yet, so don't change its rules`
+      : `is being ${change} on ${node}, and its commands wait`;
+  return { severity: 'notice', summary, advice: [] };
+}
