@@ -12,7 +12,7 @@ export const commitRate = signal<number | null>(null);
 let samples: readonly { readonly at: number; readonly ends: ReadonlyMap<string | null, number> }[] = [];
 
 effect(() => {
-  if (cluster.value === null) return;
+  if (cluster.value.nodes.length === 0) return;
   const ends = new Map<string | null, number>();
   for (const { gid, lastChosen } of cluster.value.nodes.flatMap(({ groups }) => groups))
     ends.set(gid, Math.max(lastChosen, ends.get(gid) ?? -1));

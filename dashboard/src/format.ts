@@ -25,17 +25,24 @@ export function bytes(value: number): string {
   return `${(value / 1_000_000_000).toFixed(1)} GB`;
 }
 
+/** Ends a longer text with an ellipsis, and never inside a surrogate pair. */
+export function shortened(text: string, charsMax: number): string {
+  return text.length <= charsMax ? text : `${text.slice(0, charsMax).replace(/[\ud800-\udbff]$/, '')}…`;
+}
+
 /** Returns the percentile by nearest rank, or 0 for an empty list. */
 export function percentile(sorted: readonly number[], share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.ceil(sorted.length * share) - 1)] ?? 0;
 }
 
-const timeOfDay = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium' });
+const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium' });
 const day = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium' });
+
+export const timeOfDay = (date: Date): string => clock.format(date);
 
 /** Returns the time of day for today, and otherwise the date. */
 export function moment(time: string | null): string {
   if (time === null) return '';
   const date = new Date(time);
-  return (date.toDateString() === new Date().toDateString() ? timeOfDay : day).format(date);
+  return (date.toDateString() === new Date().toDateString() ? clock : day).format(date);
 }

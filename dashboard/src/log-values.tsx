@@ -3,9 +3,9 @@ import { writeJson } from '@paxmesh/client/stringify-json.js';
 import type { InstancePage } from '#schemas/instance.js';
 import { hrefOfStream } from './address.js';
 import { status } from './cluster.js';
-import { count } from './format.js';
+import { count, shortened } from './format.js';
 import { LongText } from './long-text.js';
-import { OWN_KEYS } from './pause-meter.js';
+import { OWN_KEY } from './pause-meter.js';
 
 export type Value = InstancePage['items'][number]['values'][number];
 
@@ -57,7 +57,8 @@ export function isInternal(value: Value): boolean {
   const changes = value.applied === false ? null : changesIn(value);
   return (
     changes?.every(
-      (change) => isRenewal(change) || isAppend(change) || isSave(change) || change.row.startsWith(OWN_KEYS),
+      (change) =>
+        isRenewal(change) || isAppend(change) || isSave(change) || (change.table === 'kv' && change.row === OWN_KEY),
     ) === true
   );
 }
@@ -75,15 +76,60 @@ export function StreamLink({ name }: { readonly name: string }) {
   );
 }
 
-export function ValueText({ value }: { readonly value: Value }) {
-  return value.deleted ? <span class="tag error">deleted</span> : <code>{textOf(value).slice(0, PREVIEW_CHARS)}</code>;
+/** Returns everything that the page shows of a value, for a search. */
+export function searchedText(value: Value): string {
+  const { machine, stream, metadata, reason, detail } = value;
+  const changes = changesIn(value)?.map(detailOf) ?? [];
+  return [machine, stream, textOf(value), JSON.stringify(metadata), refusalOf(value), reason, detail, ...changes].join(
+    '\n',
+  );
+}
+
+export function ValueText({ value, charsMax = PREVIEW_CHARS }: { readonly value: Value; readonly charsMax?: number }) {
+  return value.deleted ? <span class="tag error">deleted</span> : <code>{shortened(textOf(value), charsMax)}</code>;
+}
+
+/** Returns one word for a command that wasn't applied, or null. */
+export function refusalOf({ applied, reason }: Value): 'failed' | 'rejected' | 'refused' | null {
+  if (applied !== false) return null;
+  if (reason === 'machine-failed' || reason === 'too-much-work') return 'failed';
+  return reason === 'command-rejected' ? 'rejected' : 'refused';
+}
+
+export function RefusalTag({ value }: { readonly value: Value }) {
+  const refusal = refusalOf(value);
+  return refusal === null ? null : <span class={`tag ${refusal === 'failed' ? 'error' : 'fair'}`}>{refusal}</span>;
+}
+
+/** Says why a command wasn't applied, and what that means for the state. */
+export function Refusal({ value }: { readonly value: Value }) {
+  const { applied, reason, detail } = value;
+  if (applied !== false) return null;
+  // Only a low-level machine fails without a message in the log, and nothing undoes what it has done until then.
+  const isHalfway = reason === 'machine-failed' && detail === undefined;
+  return (
+    <p class="refusal">
+      <RefusalTag value={value} /> <b>{detail ?? reason}</b>{' '}
+      <span class="muted">
+        {isHalfway ? 'It might have changed the state before it threw.' : 'It had no effect.'}
+        {reason === 'machine-failed' && " The error is in the node's log, under machine-failed."}
+      </span>
+    </p>
+  );
 }
 
 /** Shows the rows that a command of a built-in machine has changed, and the text of any other value. */
 export function Preview({ value }: { readonly value: Value }) {
   const changes = changesIn(value);
-  if (changes?.length === 0 && value.applied === false)
-    return <span class="muted">without effect: {value.reason}</span>;
+  if (value.applied === false) {
+    const why = value.detail ?? value.reason ?? '';
+    return (
+      <>
+        <RefusalTag value={value} /> {changes === null && <ValueText value={value} />}{' '}
+        <span class="muted">{shortened(why, PREVIEW_CHARS)}</span>
+      </>
+    );
+  }
   const [first] = changes ?? [];
   if (changes === null || first === undefined) {
     return (
@@ -102,7 +148,8 @@ export function Preview({ value }: { readonly value: Value }) {
   return (
     <>
       <b>{[...names].slice(0, NAMES_MAX).join(', ')}</b>{' '}
-      <code class="muted">{detailOf(first).slice(0, PREVIEW_CHARS)}</code>
+      {names.size > NAMES_MAX && <span class="muted">and {count(names.size - NAMES_MAX)} more </span>}
+      <code class="muted">{shortened(detailOf(first), PREVIEW_CHARS)}</code>
     </>
   );
 }

@@ -1,11 +1,12 @@
 // Writes 50 values per second and measures the time between answers. A failure of a node shows as a longer pause.
 import { PaxmeshError } from '@paxmesh/client';
 import { signal } from '@preact/signals';
-import { mayWrite, pause, whileVisible } from './cluster.js';
+import { mayWrite } from './cluster.js';
+import { pause, whileVisible } from './polled.js';
 import { paxmesh } from './server.js';
 
-/** Prefix of the key that the dashboard writes. */
-export const OWN_KEYS = 'dashboard/';
+/** The key that the dashboard writes. */
+export const OWN_KEY = 'dashboard/pulse';
 export const WINDOW_MS = 30_000;
 const PERIOD_MS = 20;
 /** Maximum number of concurrent writes. More would use up the browser's few connections to a node that hangs. */
@@ -57,7 +58,7 @@ export function measurePauses(): () => void {
       const sentAt = performance.now();
       waiting += 1;
       try {
-        await kv.put(`${OWN_KEYS}pulse`, ++written, { ttlMs: 60_000 });
+        await kv.put(OWN_KEY, ++written, { ttlMs: 60_000 });
         const at = performance.now();
         if (at > warmAt) answers.push({ at, gapMs: at - previousAt, latencyMs: at - sentAt });
         previousAt = at;

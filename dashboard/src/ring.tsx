@@ -4,6 +4,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import {
   type ClusterNode,
   cluster,
+  contact,
   followRounds,
   groupHosts,
   isAdmin,
@@ -131,7 +132,7 @@ function RingNode({ node }: { readonly node: ClusterNode }) {
 function labelOf(id: string): string {
   if (id.length <= LABEL_CHARS) return id;
   const words = (text: string): string[] => text.match(/\d+|[a-z]+/g) ?? [];
-  const ids = (cluster.value?.nodes ?? []).map((node) => words(node.id));
+  const ids = cluster.value.nodes.map((node) => words(node.id));
   const own = words(id).filter((word, index) => ids.some((other) => other[index] !== word));
   const label = own.join('-') || id;
   return label.length <= LABEL_CHARS ? label : `${label.slice(0, LABEL_CHARS - 1)}…`;
@@ -208,6 +209,7 @@ function animate(
 }
 
 function describe(nodes: readonly ClusterNode[]): string {
+  if (contact.value === 'lost') return 'The state of the nodes is unknown';
   const up = nodes.filter(({ reachable }) => reachable).map(({ id }) => id);
   return `Nodes ${up.join(', ')} are up; the master is ${master.value?.node ?? 'not known'}`;
 }

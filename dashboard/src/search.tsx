@@ -1,7 +1,7 @@
-import type { Signal } from '@preact/signals';
+import type { Field } from './address.js';
 
 interface SearchProps {
-  readonly text: Signal<string>;
+  readonly text: Field;
   readonly placeholder?: string;
   readonly label?: string;
 }

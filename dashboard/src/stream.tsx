@@ -1,15 +1,17 @@
 // One stream, newest values first.
 import { isPaxmeshError } from '@paxmesh/client/errors.js';
 import { useSignal } from '@preact/signals';
-import { hrefTo } from './address.js';
+import { streamWarning } from '#health';
+import { hrefTo, parameter } from './address.js';
 import { status } from './cluster.js';
 import { count, moment } from './format.js';
-import { holderOf } from './health.js';
+import { List } from './list.js';
 import { Metadata, Preview, textOf, type Value } from './log-values.js';
 import { LongText } from './long-text.js';
 import { usePolled } from './polled.js';
-import { getValues, group, inGroup } from './server.js';
+import { getValues, inGroup } from './server.js';
 import { type Named, readItems } from './state/named-list.js';
+import { Explanation } from './warnings.js';
 
 interface Item extends Pick<Value, 'index' | 'encoding' | 'value' | 'metadata'> {
   readonly revision: number;
@@ -31,10 +33,13 @@ interface View extends Page {
 const PAGE = 50;
 const POLL_MS = 1000;
 
+/** The first revision to show, or '' for the newest values. */
+const from = parameter('from');
+
 /** Finds the earliest value first, because a page that begins before it is refused. */
 async function readView(name: string, wanted: number | null): Promise<View> {
-  const read = (from: number | string, limit: number) => {
-    const query = new URLSearchParams({ name, from: String(from), limit: String(limit), read: 'local' });
+  const read = (start: number | string, limit: number) => {
+    const query = new URLSearchParams({ name, from: String(start), limit: String(limit), read: 'local' });
     return getValues<Page>(inGroup(`/streams?${query}`));
   };
   const { items, revision } = await read('earliest', 1).catch(async (error: unknown) => {
@@ -44,21 +49,38 @@ async function readView(name: string, wanted: number | null): Promise<View> {
   });
   const earliest = items[0]?.revision;
   if (earliest !== undefined)
-    return { ...(await read(Math.max(earliest, wanted ?? revision + 1 - PAGE), PAGE)), earliest, isDeleted: false };
+    return {
+      ...(await read(Math.max(earliest, Math.min(wanted ?? revision + 1 - PAGE, revision)), PAGE)),
+      earliest,
+      isDeleted: false,
+    };
   const [listed] = (await readItems<Named>('/streams', name, 1)).items;
   return { items: [], revision, earliest: revision + 1, isDeleted: revision > 0 && listed?.name !== name };
 }
 
 export function StreamView({ name }: { readonly name: string }) {
-  /** The first revision to show, or null for the newest values. */
-  const first = useSignal<number | null>(null);
   const opened = useSignal<number | null>(null);
-  const { value: page, failure } = usePolled(POLL_MS, () => readView(name, first.value));
-  const { items = [], revision = 0, earliest = 1, isDeleted = false } = page.value ?? {};
+  const page = usePolled(POLL_MS, () => readView(name, /^\d+$/.test(from.value) ? Number(from.value) : null));
+  const { items = [], revision = 0, earliest = 1, isDeleted = false } = page.value.value ?? {};
   const total = revision + 1 - earliest;
-  const holder = holderOf(group.value);
+  const warning = status.value?.heldBy === name ? streamWarning(status.value) : null;
   const oldest = items[0]?.revision ?? earliest;
   const next = oldest + items.length;
+  const empty =
+    revision === 0
+      ? 'There is no stream with this name.'
+      : isDeleted
+        ? `This stream was deleted at revision ${count(revision)}.`
+        : `All values up to revision ${count(revision)} were deleted or trimmed.`;
+  const rest =
+    items.length === 0 || (earliest === 1 && items.length === total) ? null : (
+      <p class="note muted">
+        These are revisions {count(oldest)} to {count(next - 1)}.
+        {oldest === earliest &&
+          earliest > 1 &&
+          ` The values below revision ${count(earliest)} were deleted or trimmed.`}
+      </p>
+    );
   return (
     <div class="log">
       <div class="bar stream">
@@ -68,65 +90,51 @@ export function StreamView({ name }: { readonly name: string }) {
         <button
           type="button"
           class="end"
-          disabled={first.value === null}
-          onClick={() => (first.value = next + PAGE > revision ? null : next)}
+          disabled={from.value === ''}
+          onClick={() => (from.value = next + PAGE > revision ? '' : String(next))}
         >
           Newer
         </button>
         <button
           type="button"
           disabled={oldest === earliest}
-          onClick={() => (first.value = Math.max(earliest, oldest - PAGE))}
+          onClick={() => (from.value = String(Math.max(earliest, oldest - PAGE)))}
         >
           Older
         </button>
       </div>
-      {holder?.name === name && (
-        <p class="muted">
-          <i class="dot fair" /> This stream {holder.text}
-        </p>
-      )}
-      {failure.value !== null && (
-        <p class="error" role="alert">
-          {failure}
-        </p>
+      {warning !== null && (
+        <div class="advice">
+          <p>This is the oldest of the streams that are filling the store.</p>
+          <Explanation warning={warning} />
+        </div>
       )}
       <section class="panel flush" aria-label={`Stream ${name}`}>
-        <table class="entries">
-          <thead>
-            <tr>
-              <th class="number">Revision</th>
-              <th class="wide time">Time</th>
-              <th>Value</th>
-              <th class="number wide instance">Instance</th>
-            </tr>
-          </thead>
-          <tbody>
-            {items.toReversed().map((item) => {
-              const isOpen = opened.value === item.revision;
-              return (
-                <Row
-                  key={item.revision}
-                  item={item}
-                  isOpen={isOpen}
-                  toggle={() => (opened.value = isOpen ? null : item.revision)}
-                />
-              );
-            })}
-          </tbody>
-        </table>
-        {page.value !== null && items.length === 0 && (
-          <p class="empty muted">
-            {revision === 0
-              ? 'This stream has no values.'
-              : isDeleted
-                ? `This stream was deleted at revision ${count(revision)}.`
-                : `All values up to revision ${count(revision)} were deleted or trimmed.`}
-          </p>
-        )}
-        {items.length > 0 && oldest === earliest && earliest > 1 && (
-          <p class="note muted">The values below revision {count(earliest)} were deleted or trimmed.</p>
-        )}
+        <List source={page} count={items.length} empty={empty} rest={rest}>
+          <table class="entries">
+            <thead>
+              <tr>
+                <th class="number">Revision</th>
+                <th class="wide time">Time</th>
+                <th>Value</th>
+                <th class="number wide instance">Instance</th>
+              </tr>
+            </thead>
+            <tbody>
+              {items.toReversed().map((item) => {
+                const isOpen = opened.value === item.revision;
+                return (
+                  <Row
+                    key={item.revision}
+                    item={item}
+                    isOpen={isOpen}
+                    toggle={() => (opened.value = isOpen ? null : item.revision)}
+                  />
+                );
+              })}
+            </tbody>
+          </table>
+        </List>
       </section>
     </div>
   );

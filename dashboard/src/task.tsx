@@ -1,7 +1,8 @@
 // Runs an action of the user and shows its outcome.
 import { PaxmeshError } from '@paxmesh/client';
 import { signal } from '@preact/signals';
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { timeOfDay } from './format.js';
 import { addressOf } from './server.js';
 
 const DOUBT = 'It might have worked anyway, so check before you try again.';
@@ -9,14 +10,20 @@ const DOUBT = 'It might have worked anyway, so check before you try again.';
 export class Task {
   readonly isRunning = signal(false);
   readonly outcome = signal<{ readonly text: string; readonly error: unknown } | null>(null);
+  /** Where the outcome is shown, if the task has several places. */
+  readonly place = signal('');
 
-  /** `work` returns the message to show when it has succeeded, or null. Returns false after an error. */
-  async run(work: () => Promise<string | null>): Promise<boolean> {
+  /**
+   * `work` returns what it has done, such as "Saved", or null. That's shown with the time, so it stays true whatever happens
+   * afterwards. Returns false after an error.
+   */
+  async run(work: () => Promise<string | null>, place = ''): Promise<boolean> {
     this.isRunning.value = true;
     this.outcome.value = null;
+    this.place.value = place;
     try {
       const text = await work();
-      if (text !== null) this.outcome.value = { text, error: null };
+      if (text !== null) this.outcome.value = { text: `${timeOfDay(new Date())} · ${sentence(text)}`, error: null };
       return true;
     } catch (error) {
       this.outcome.value = { text: sentence(messageOf(error)), error };
@@ -31,11 +38,13 @@ export function useTask(): Task {
   return useState(() => new Task())[0];
 }
 
-export function Outcome({ task }: { readonly task: Task }) {
-  const { value: outcome } = task.outcome;
+export function Outcome({ task, place = '' }: { readonly task: Task; readonly place?: string }) {
+  const outcome = task.place.value === place ? task.outcome.value : null;
+  const element = useRef<HTMLParagraphElement>(null);
+  useEffect(() => void element.current?.scrollIntoView({ block: 'nearest' }), [outcome]);
   if (outcome === null) return null;
   return (
-    <p class={outcome.error === null ? 'success' : 'error'} role="status">
+    <p ref={element} class={`outcome ${outcome.error === null ? 'success' : 'error'}`} role="status">
       {outcome.text} <Help error={outcome.error} />
     </p>
   );
@@ -54,17 +63,18 @@ function Help({ error }: { readonly error: unknown }) {
 
 /** Says what went wrong, and whether a write might still have happened. */
 export function messageOf(error: unknown): string {
-  if (!(error instanceof PaxmeshError)) return String(error);
+  if (!(error instanceof PaxmeshError)) return error instanceof Error ? error.message : String(error);
   const { message } = error.cause instanceof PaxmeshError ? error.cause : error;
   return error.outcome === 'unknown' ? `${sentence(message)} ${DOUBT}` : message;
 }
 
+export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+
 /** Adds a capital letter and a full stop, which messages of the API do not have. */
 export function sentence(text: string): string {
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.?!]$/.test(text) ? '' : '.'}`;
+  return `${capitalized(text)}${/[.?!]$/.test(text) ? '' : '.'}`;
 }
 
-/** Says under a list why it is not up to date. */
 export function Failure({ text }: { readonly text: string | null }) {
   if (text === null) return null;
   return (
@@ -87,7 +97,7 @@ interface ConfirmProps {
 export function Confirm({ label, confirm, isDisabled, onConfirm }: ConfirmProps) {
   const [isAsking, setIsAsking] = useState(false);
   return (
-    <span class="row end">
+    <span class="row end confirm">
       {isAsking && (
         <button
           type="button"

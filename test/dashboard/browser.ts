@@ -1,6 +1,7 @@
 // A headless browser for tests of the dashboard: Debian's chromium, or the one that CHROMIUM names.
 import assert from 'node:assert/strict';
 import { type Browser, chromium, type Page } from 'playwright-core';
+import { eventually } from '../cluster/node-process.js';
 
 /** This limit only ends broken runs. The API reference needs six seconds of CPU time before its buttons work. */
 const TIMEOUT_MS = 180_000;
@@ -44,4 +45,10 @@ export async function openTab(browser: Browser, url: string, expected = /^$/): P
     assert.deepEqual(errors, []);
   };
   return { page, close };
+}
+
+/** Waits until the editor of a key has this text. */
+export function untilValue(page: Page, text: string): Promise<void> {
+  const editor = page.getByRole('textbox', { name: 'Value' });
+  return eventually(`the editor shows ${text}`, async () => (await editor.inputValue()) === text);
 }

@@ -3,8 +3,9 @@
 // needs: chromium
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { send } from '../main-group.js';
 import { until } from '../until.js';
-import { openTab } from './browser.js';
+import { openTab, untilValue } from './browser.js';
 import { servedNode } from './served.js';
 
 const JSON_BODY = { 'content-type': 'application/json' };
@@ -28,8 +29,53 @@ describe('the State page', () => {
     await put('kv/flags/beta', 2);
     await page.getByRole('link', { name: 'beta 2' }).waitFor();
     await page.getByRole('button', { name: 'Save' }).click();
+    await page.getByRole('status').filter({ hasText: 'the key has changed since you read it' }).waitFor();
     await page.getByRole('button', { name: 'Show the current value' }).click();
-    await page.getByRole('textbox', { name: 'Value' }).filter({ hasText: '2' }).waitFor();
+    await untilValue(page, '2');
+    await close();
+  });
+
+  it('an extended list and the open key follow changes, and a deleted key has no editor', async () => {
+    await Promise.all(Array.from({ length: 203 }, (_, at) => put(`kv/many/${100 + at}`, 'old')));
+    const { page, close } = await openTab(served.browser, `${served.node.url}/#state/keys/many/301`, /status of 404/);
+    await page.getByRole('button', { name: 'Show more' }).click();
+    await page.getByRole('link', { name: '302 "old"' }).waitFor();
+    await send(served.node.url, 'DELETE', '/kv/many/302');
+    await put('kv/many/301', 'new');
+    await page.getByRole('link', { name: '301 "new"' }).waitFor();
+    assert.equal(await page.getByRole('link', { name: '302' }).count(), 0);
+    await untilValue(page, '"new"');
+    await page.goto(`${served.node.url}/#state/keys/many/302`);
+    await page.getByText('This key does not exist.').waitFor();
+    assert.equal(await page.getByRole('button', { name: /Save|Delete/ }).count(), 0);
+    await close();
+  });
+
+  it('a mistake in JSON is refused, unless the user saves it as text', async () => {
+    const { url } = served.node;
+    await put('kv/limits', { a: 1 });
+    const { page, close } = await openTab(served.browser, `${url}/#state/keys/limits`);
+    const refusal = page.getByRole('status').filter({ hasText: 'not valid JSON' });
+    await page.getByRole('textbox', { name: 'Value' }).fill('{"a":1,}');
+    await page.getByRole('button', { name: 'Save' }).click();
+    await refusal.waitFor();
+    assert.equal(await send(url, 'GET', '/kv/limits'), '{"a":1}');
+    await page.getByRole('button', { name: 'Save as text' }).click();
+    await page.getByRole('status').filter({ hasText: 'Saved as text' }).waitFor();
+    assert.equal(await send(url, 'GET', '/kv/limits'), '{"a":1,}');
+    await page.getByRole('link', { name: 'Log' }).click();
+    await page.getByRole('textbox', { name: 'New value' }).fill('{"a":1,}');
+    await page.getByRole('button', { name: 'Propose' }).click();
+    await refusal.waitFor();
+    await close();
+  });
+
+  it('a list that cannot be read says since when, and does not call itself empty', async () => {
+    const { page, close } = await openTab(served.browser, `${served.node.url}/#state/streams`, /Failed to load/);
+    await page.getByText('No streams yet').waitFor();
+    await page.route(/\/streams\?/, (route) => route.abort());
+    await page.getByRole('alert').filter({ hasText: 'This was last read at' }).waitFor();
+    assert.doesNotMatch(await page.locator('main').innerText(), /No streams yet|might have worked/);
     await close();
   });
 
@@ -55,9 +101,12 @@ describe('the State page', () => {
     const { page, close } = await openTab(served.browser, `${served.node.url}/#state/keys/code%2F`);
     await page.getByRole('link', { name: /^ada expires in \d+ min 4711$/ }).press('Enter');
     await page.getByRole('region', { name: 'code/ada' }).and(page.locator(':focus')).waitFor();
+    await untilValue(page, '4711');
     // Past the button that closes the panel.
     for (const key of ['Tab', 'Tab', 'ControlOrMeta+a', '8', 'Tab', 'Enter']) await page.keyboard.press(key);
     await page.getByRole('link', { name: /^ada expires in \d+ min 8$/ }).waitFor();
+    await page.getByRole('button', { name: 'Close' }).press('Enter');
+    await page.getByRole('link', { name: /^ada/ }).and(page.locator(':focus')).waitFor();
     await close();
   });
 
@@ -105,7 +154,7 @@ describe('the State page', () => {
     await page.getByRole('link', { name: 'first 1' }).click();
     await until('the page asks for the first key', () => answerFirst !== undefined);
     await page.getByRole('link', { name: 'second 2' }).click();
-    await value.filter({ hasText: '2' }).waitFor();
+    await untilValue(page, '2');
     const late = page.waitForResponse(/kv\?key=first/);
     answerFirst?.();
     await late;
@@ -122,7 +171,7 @@ describe('the State page', () => {
     await put('kv/novel', 'x'.repeat(600_000));
     const { page, close } = await openTab(served.browser, `${served.node.url}/#state`);
     await page.getByRole('link', { name: /^novel/ }).click();
-    await page.getByRole('textbox', { name: 'Value' }).filter({ hasText: '600,002 bytes' }).waitFor();
+    await untilValue(page, '600,002 bytes of application/json');
     assert.equal(await page.getByRole('button', { name: 'Save' }).count(), 0);
     await close();
   });
@@ -147,6 +196,11 @@ describe('the State page', () => {
     await page.reload();
     await checksum.waitFor();
     assert.equal(await page.getByRole('row', { name: /{"order":43}/ }).count(), 0);
+    const field = page.getByRole('spinbutton');
+    const position = Number(await field.inputValue());
+    await field.focus();
+    for (const key of ['ArrowDown', 'ArrowDown']) await page.keyboard.press(key);
+    await page.getByText(`These are instances 0 to ${position - 2}.`).waitFor();
     await page.getByRole('button', { name: 'Follow' }).click();
     await page.getByRole('row', { name: /{"order":43}/ }).waitFor();
     await close();

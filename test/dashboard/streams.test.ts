@@ -2,6 +2,7 @@
 // needs: chromium
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { paxmesh } from '../cluster/command.js';
 import { exceedRetention, send } from '../main-group.js';
 import { openTab } from './browser.js';
 import { servedNode } from './served.js';
@@ -26,8 +27,8 @@ describe('streams and consumers in the dashboard', () => {
         body: (await response.text()).replaceAll('"heldBy":null', '"heldBy":"account/ada"'),
       });
     });
-    await page.getByRole('link', { name: 'Stream account/ada' }).click();
-    await page.getByText('This stream holds').waitFor();
+    await page.getByRole('link', { name: 'the oldest is account/ada' }).click();
+    await page.getByText('This is the oldest of the streams').waitFor();
     await page.unrouteAll({ behavior: 'wait' });
     await exceedRetention(url, { keepStreams: false });
     await page.getByText('All values up to revision 1 were deleted or trimmed.').waitFor();
@@ -40,7 +41,7 @@ describe('streams and consumers in the dashboard', () => {
     await close();
   });
 
-  it('a failing consumer shows its value, its error and its attempts, and the log shows the failure', async () => {
+  it('a failing consumer is named by the log, the first page and paxmesh status, and shows its value and its error', async () => {
     const { url } = served.node;
     await send(url, 'PUT', '/consumers/invoices', { streamPrefix: 'invoice/', partitions: 8 });
     await send(url, 'POST', '/streams/invoice/17', { cents: 19.99 });
@@ -48,7 +49,10 @@ describe('streams and consumers in the dashboard', () => {
     const { cursor, partition } = JSON.parse(await send(url, 'GET', '/batches/invoices'));
     await send(url, 'PATCH', '/consumers/invoices', { cursor, error: 'no fractions (at revision 1 of invoice/17)' });
     await page.getByRole('cell', { name: /invoices failed: no fractions/ }).waitFor();
-    await page.goto(`${url}/#state/consumers`);
+    const summary = 'consumer invoices fails at revision 1 of invoice/17';
+    assert.match((await paxmesh(['status', '--url', url])).stdout, RegExp(`${summary}\n  no fractions\n`));
+    await page.getByRole('link', { name: 'Home' }).click();
+    await page.getByRole('link', { name: summary }).click();
     const details = `Partition ${partition} fails at revision 1 of invoice/17 Value {"cents":19.99} Error no fractions Attempts 1,`;
     await page.getByRole('row', { name: details }).getByRole('link').click();
     await page.getByText('1 value').waitFor();
@@ -61,20 +65,21 @@ describe('streams and consumers in the dashboard', () => {
     await page.getByRole('button', { name: 'Show more' }).click();
     await page.getByRole('link', { name: 'order/250' }).waitFor();
     await page.getByRole('searchbox').fill('order/34');
+    await page.reload();
     await page.getByRole('link', { name: 'order/349' }).click();
     await page.getByText('1 value').waitFor();
     await close();
   });
 
-  it("an event's metadata is shown on its stream's page and in the log", async () => {
+  it("an event's metadata is shown in the log, and on its stream's page at a typed address", async () => {
     const { url } = served.node;
     await send(
       url,
       'POST',
       '/kv',
-      JSON.parse('{"then":[{"append":{"stream":"typed","value":"paid","metadata":{"type":"Paid"}}}]}'),
+      JSON.parse('{"then":[{"append":{"stream":"typed/eu/ada","value":"paid","metadata":{"type":"Paid"}}}]}'),
     );
-    const { page, close } = await openTab(served.browser, `${url}/#state/streams/typed`);
+    const { page, close } = await openTab(served.browser, `${url}/#state/streams/typed/eu/ada`);
     const row = page.getByRole('row', { name: /paid/ });
     await row.getByRole('button').click();
     await page.getByText('"type": "Paid"').waitFor();
@@ -91,6 +96,7 @@ describe('streams and consumers in the dashboard', () => {
     const { page, close } = await openTab(served.browser, `${url}/#state/streams/cart`);
     await page.getByText('60 values').waitFor();
     await page.getByRole('button', { name: 'Older' }).click();
+    await page.reload();
     await page.getByText('The values below revision 11 were deleted or trimmed.').waitFor();
     assert.ok(await page.getByRole('button', { name: 'Older' }).isDisabled());
     await page.goto(url);

@@ -1,16 +1,17 @@
 import type { ConsumerFailure, ConsumerStatus } from '@paxmesh/client';
 import { nameOfValues, withoutValues } from '@paxmesh/client/failing-value.js';
+import { consumerWarning } from '#health';
 import { hrefOfStream } from '../address.js';
 import { age, count, duration } from '../format.js';
 import { type Value, ValueText } from '../log-values.js';
 import { usePolled } from '../polled.js';
-import { getValues, inGroup } from '../server.js';
+import { getValues, group, inGroup } from '../server.js';
+import { TONES } from '../warnings.js';
 import { NamedTable } from './named-table.js';
 
-/** A busy consumer is always slightly behind, so a shorter lag counts as healthy. */
-const LATE_MS = 60_000;
-/** A failing value doesn't change, so it's only read again in case the first read has failed. */
+/** A failing value doesn't change, so it's rarely read again. */
 const VALUE_EVERY_MS = 30_000;
+const VALUE_CHARS_MAX = 1000;
 
 export function Consumers() {
   const empty = (
@@ -21,7 +22,7 @@ export function Consumers() {
   return (
     <NamedTable title="Consumers" path="/consumers" class="consumers" Row={Row} empty={empty}>
       <th>Name</th>
-      <th>Filter</th>
+      <th class="wide">Filter</th>
       <th class="number wide">Next instance</th>
       <th class="number">Lag</th>
     </NamedTable>
@@ -30,24 +31,24 @@ export function Consumers() {
 
 function Row({ item }: { readonly item: ConsumerStatus }) {
   const { name, streamPrefix, machines, partitions, next, lagMs, isTrimmed, failures } = item;
-  const health = isTrimmed || failures.length > 0 ? 'bad' : lagMs < LATE_MS ? 'good' : 'fair';
+  const warning = consumerWarning(item, group.value);
   return (
     <>
       <tr>
-        <th scope="row" title={name}>
-          <i class={`dot ${health}`} /> {name}
+        <th scope="row">
+          <i class={`dot ${warning === null ? 'good' : TONES[warning.severity]}`} /> {name}
         </th>
-        <td>
-          <span class="muted wide">{machines === null ? 'streams' : 'machines'}</span>{' '}
+        <td class="wide">
+          <span class="muted">{machines === null ? 'streams' : 'machines'}</span>{' '}
           <code>{machines?.join(', ') ?? `${streamPrefix}*`}</code>
-          {partitions > 1 && <span class="muted wide"> in {partitions} partitions</span>}
+          {partitions > 1 && <span class="muted"> in {partitions} partitions</span>}
         </td>
         <td class="number wide muted">{count(next)}</td>
         <td class="number">{lagMs === 0 ? <span class="muted">up to date</span> : duration(lagMs)}</td>
       </tr>
       {isTrimmed && (
         <tr class="details">
-          <td colspan={3} class="muted">
+          <td colspan={4} class="muted">
             <span class="error">Its next values were trimmed.</span> To skip them, run{' '}
             <code>paxmesh consumers reset</code> with <code>--from next</code>.
           </td>
@@ -71,7 +72,7 @@ function FailureRow({ consumer, failure }: FailureProps) {
   const ago = `${age(Math.max(0, Date.now() - Date.parse(time)))} ago`;
   return (
     <tr class="details">
-      <td colspan={3}>
+      <td colspan={4}>
         <p>
           <span class="error">{consumer.partitions === 1 ? 'Fails' : `Partition ${partition} fails`}</span>{' '}
           {size === 1 ? 'at' : 'in'} {stream === null ? values : <a href={hrefOfStream(stream)}>{values}</a>}
@@ -106,7 +107,7 @@ function FailingValue({ consumer: { name }, failure: { partition, instanceId, re
     <>
       <dt>Value</dt>
       <dd>
-        <ValueText value={value} />
+        <ValueText value={value} charsMax={VALUE_CHARS_MAX} />
       </dd>
     </>
   );

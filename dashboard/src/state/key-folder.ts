@@ -1,6 +1,7 @@
 // Reads one folder of keys in pages. A folder inside it is one entry however many keys it holds, because the next page begins
 // after its last key.
 import { writeJson } from '@paxmesh/client/stringify-json.js';
+import { shortened } from '../format.js';
 import { getValues, inGroup } from '../server.js';
 
 export type Encoding = 'json' | 'utf8' | 'base64';
@@ -24,8 +25,7 @@ export type Entry =
 
 export interface Page {
   readonly entries: readonly Entry[];
-  /** The key after which the next page begins, or null on the last page. */
-  readonly after: string | null;
+  readonly hasMore: boolean;
 }
 
 interface Answer {
@@ -46,12 +46,12 @@ const CHARS_MAX = 1_000_000;
 const LAST = '\u{10ffff}';
 
 /** `beginning`: how the names in the folder must begin. */
-export async function readFolder(folder: string, start: string | null, beginning = ''): Promise<Page> {
+export async function readFolder(folder: string, beginning: string, pages: number): Promise<Page> {
   const entries: Entry[] = [];
-  let after = start;
+  let after: string | null = null;
   let chars = 0;
   do {
-    const query = new URLSearchParams({
+    const query: URLSearchParams = new URLSearchParams({
       prefix: folder + beginning,
       limit: String(PAGE),
       read: 'local',
@@ -70,7 +70,7 @@ export async function readFolder(folder: string, start: string | null, beginning
       if (slash === -1) {
         const text = encoding === 'json' ? String(writeJson(value)) : String(value);
         chars += text.length;
-        entries.push({ kind: 'key', path: key, name: rest, preview: text.slice(0, PREVIEW_CHARS), expiresInMs });
+        entries.push({ kind: 'key', path: key, name: rest, preview: shortened(text, PREVIEW_CHARS), expiresInMs });
       } else {
         const name = rest.slice(0, slash + 1);
         entries.push({ kind: 'folder', path: folder + name, name, keys: 1, hasMore: false });
@@ -81,6 +81,6 @@ export async function readFolder(folder: string, start: string | null, beginning
       last.hasMore = true;
       after = last.path + LAST;
     }
-  } while (after !== null && entries.length < PAGE && chars < CHARS_MAX);
-  return { entries, after };
+  } while (after !== null && entries.length < pages * PAGE && chars < pages * CHARS_MAX);
+  return { entries, hasMore: after !== null };
 }
