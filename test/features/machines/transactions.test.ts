@@ -67,6 +67,26 @@ test("readers of the log see the schema's output, but neither rows nor what the 
   assert.doesNotMatch(shown.join(), /private/);
 });
 
+test('readers of the log see why a command was rejected, but no message of a schema, which can quote secrets', async () => {
+  const validate = (text: unknown) =>
+    typeof text === 'string' ? { value: JSON.parse(text) as unknown } : { issues: [{ message: `${text} is no text` }] };
+  const users = defineMachine({
+    name: 'users',
+    schema: { '~standard': { validate } },
+    initial: () => ({}),
+    apply: () => reject('no vacancies'),
+  });
+  const { cluster, propose } = await threeNodes(users);
+  await assert.rejects(propose('null'), { code: 'command-rejected' });
+  await assert.rejects(propose('private'), { code: 'machine-failed', message: /private/ });
+  await assert.rejects(propose(1), { code: 'invalid-request' });
+  const { items } = await cluster.result(cluster.group('a').log.page(0, 1000, { all: true, machines: ['users'] }));
+  assert.deepEqual(
+    items.flatMap(({ values }) => values.map(({ detail }) => detail)),
+    ['no vacancies', 'the machine failed on this command', undefined],
+  );
+});
+
 test('a full disk only accepts what shrinks the state and appends nothing, and the other timers wait', async () => {
   const { cluster, propose, read } = await threeNodes(notes);
   for (const key of ['a', 'b', 'c']) await propose({ type: 'put', key });
