@@ -36,7 +36,8 @@ export function Entry({ instance, round, opened }: EntryProps) {
         <td>
           {others.length > 0 && (
             <span class={`tag others ${refused > 0 ? 'fair' : ''}`}>
-              {count(others.length)} more{refused > 0 && `, ${count(refused)} not applied`}
+              +{count(others.length)}
+              {refused > 0 && <span class="wide">, {count(refused)} not applied</span>}
             </span>
           )}
           <div class="preview">{first !== undefined && <Preview value={first} />}</div>

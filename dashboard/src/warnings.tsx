@@ -27,7 +27,7 @@ export function WarningList({ warnings }: { readonly warnings: readonly Warning[
                 {capitalized(warning.summary)}
               </a>{' '}
               {groups.value.length > 1 && warning.groups.length > 0 && (
-                <span class="muted">in {named('group', warning.groups)}</span>
+                <span class="tag">{named('group', warning.groups)}</span>
               )}
             </p>
             <Explanation warning={warning} />
