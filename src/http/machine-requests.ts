@@ -11,7 +11,7 @@ import { commandIn, proposeOptions } from './schemas/proposal.js';
 const LONG_BYTES = 1024 * 1024;
 
 /** Options that the route supplies, in addition to those in the request. */
-type ProposeMore = Pick<ProposeOptions, 'waitMs'> & Pick<NewCommand, 'idempotencyKey' | 'digest'>;
+type ProposeMore = Pick<ProposeOptions, 'waitMs' | 'isSystem'> & Pick<NewCommand, 'idempotencyKey' | 'digest'>;
 
 /** Proposes the command of a request, with its deadline and its idempotency key. */
 export async function proposeTo(
@@ -27,7 +27,7 @@ export async function proposeTo(
   // Parsing a large body takes as long as validating it did, so other work gets a turn first.
   if (draft.bytes.length > LONG_BYTES) await request.server.node.budget.next();
   const committed = await request.group.proposals
-    .submit(command, { ...proposeOptions(request), waitMs: more?.waitMs })
+    .submit(command, { ...proposeOptions(request), waitMs: more?.waitMs, ...(more?.isSystem && { isSystem: true }) })
     .catch(explainRefusal);
   if (committed.replayed) request.context.idempotency?.replayed();
   return committed;

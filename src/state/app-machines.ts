@@ -15,7 +15,7 @@ import type {
   Timers,
 } from './state-machine.js';
 
-/** The built-in machine that has the tables of all of them. Only the engine sends it commands. */
+/** The built-in machine that has the tables of all of them. Only the engine and an admin's repairs send it commands. */
 export const APP_MACHINES = '$machines';
 
 /** One run of a node's process. */
@@ -100,6 +100,8 @@ export interface AppMachine extends MachineState {
   readonly indexes: AppIndexes;
   /** Throws IndexNotReady. */
   query(query: unknown, context: QueryContext, watcher?: QueryWatcher): unknown;
+  /** For each version that this node has, the fields of `initial`. */
+  readonly fields: ReadonlyMap<number, readonly string[]>;
   /** Runs a command on its proposer. Throws RunLater. */
   run(command: Command, context: AppContext): AppApplied;
   /** Called on the proposer when a command has been undone because of its size. The log gets what this changes. */

@@ -6,9 +6,12 @@ import { SortedList } from './tables/sorted-list.js';
 /** A shorter delay is normal during a burst or a failover. */
 const OVERDUE_MS = 5000;
 
+/** A position in the timers of one clock. */
+export type TimerPlace = Pick<Timer, 'name' | 'atMs'>;
+
 /** The timers of a machine in the order in which they fire. The two clocks can't be compared, so each has its own list. */
 export class TimerLists implements Timers {
-  readonly #byTime = { timeMs: new SortedList(compareTimers), wallMs: new SortedList(compareTimers) };
+  readonly #byTime = { timeMs: new SortedList<Timer>(compareTimers), wallMs: new SortedList<Timer>(compareTimers) };
 
   get size(): number {
     return this.#byTime.timeMs.size + this.#byTime.wallMs.size;
@@ -27,7 +30,18 @@ export class TimerLists implements Timers {
         if (matches?.(timer) !== false) due.push(timer);
       }
     }
-    return due.sort((one, other) => lateMsOf(other, now) - lateMsOf(one, now)).slice(0, limit);
+    return mostLate(due, now, limit);
+  }
+
+  /** Returns the first `limit` timers after a place in each list, in the order in which they're due. */
+  after(places: Partial<Record<keyof Moment, TimerPlace>>, now: Moment, limit: number): readonly Timer[] {
+    const found: Timer[] = [];
+    for (const clock of ['timeMs', 'wallMs'] as const) {
+      const [place, end] = [places[clock], found.length + limit];
+      const position = (timer: Timer): number => (place === undefined || compareTimers(timer, place) > 0 ? 1 : -1);
+      for (const timer of this.#byTime[clock].from(position)) if (found.push(timer) === end) break;
+    }
+    return mostLate(found, now, limit);
   }
 
   overdue(now: Moment): { readonly count: number; readonly ms: Millis } {
@@ -58,6 +72,10 @@ export function lateMsOf({ clock, atMs }: Timer, now: Moment): Millis {
   return now[clock] - atMs;
 }
 
-function compareTimers(one: Timer, other: Timer): number {
+function mostLate(timers: Timer[], now: Moment, limit: number): readonly Timer[] {
+  return timers.sort((one, other) => lateMsOf(other, now) - lateMsOf(one, now)).slice(0, limit);
+}
+
+function compareTimers(one: TimerPlace, other: TimerPlace): number {
   return one.atMs - other.atMs || compareKeys(one.name, other.name);
 }

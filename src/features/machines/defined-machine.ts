@@ -47,6 +47,7 @@ export class DefinedMachine implements AppMachine {
   readonly version: number;
   readonly types: AppMachine['types'];
   readonly queryTypes: AppMachine['queryTypes'];
+  readonly fields: AppMachine['fields'];
   readonly host: MachineHost;
   readonly timers: MachineTimers;
   readonly #commands: MachineCommands;
@@ -61,6 +62,7 @@ export class DefinedMachine implements AppMachine {
     this.version = host.newest.version;
     this.types = typesOf(host.rules, 'apply');
     this.queryTypes = typesOf(host.rules, 'query');
+    this.fields = new Map(Array.from(host.rules, ([version, { fields }]) => [version, fields]));
     this.host = host;
     this.timers = new MachineTimers(host.catalog, host.name);
     this.#commands = new MachineCommands(host, this.timers, group);

@@ -6,7 +6,7 @@ import { stepTo } from './objects/encoder.js';
 import { Overlays } from './objects/overlay.js';
 import { finish, type SavedTables, save } from './objects/save.js';
 import { type Host, Session, storedKeyOf } from './objects/session.js';
-import { type Catalog, type Head, rowsKind, timersKind } from './rows/catalog.js';
+import type { Catalog, Head } from './rows/catalog.js';
 import type { Row } from './rows/row-table.js';
 import { lengthOfStored, tableTagOf } from './rows/stored-value.js';
 import type { Rules } from './rules.js';
@@ -116,20 +116,8 @@ export class MachineHost implements Host {
 
   /** Repeats the changes in the real tables. No function of the app may be running. */
   commit({ session, added, removed, layout }: Saved, lengthMax = Number.POSITIVE_INFINITY): void {
-    const { catalog, name: machine } = this;
-    if (this.used === 0) {
-      for (const id of [layout.fields, layout.shared]) catalog.register(rowsKind(machine, id));
-      catalog.register(timersKind(machine, layout.timers));
-    }
-    const isRemoved = removed.length === 0 ? undefined : new Set(removed);
-    for (const [id, name, row] of session.writes) {
-      if (isRemoved?.has(id)) continue;
-      catalog.rows(machine, id).table.set(name, row);
-      if (row !== undefined) this.checkSize(session, id, row, lengthMax);
-    }
-    for (const id of added) catalog.register(rowsKind(machine, id));
-    for (const id of removed) catalog.drop(rowsKind(machine, id));
-    if (layout !== catalog.heads.get(machine)) catalog.setHead(layout);
+    const changes = { writes: session.writes, added, removed, layout };
+    this.catalog.commit(changes, (table, row) => this.checkSize(session, table, row, lengthMax));
   }
 
   /** Called for each row that is written. Beyond `lengthMax`, its command is refused, or it grew in steps and had its warning. */

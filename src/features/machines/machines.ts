@@ -8,6 +8,8 @@ import type { Command } from '../../state/format/command.js';
 import { type Applied, type Draft, jsonDraft, type Timers } from '../../state/state-machine.js';
 import { Announcements } from './announcements.js';
 import { DefinedMachine } from './defined-machine.js';
+import { type Inspection, Inspector } from './inspect/inspector.js';
+import { isRepair, type RepairCommand, repair } from './inspect/repairs.js';
 import { type MachineHooks, MachineHost } from './machine-host.js';
 import { type RewriteCommand, Rewrites } from './rewrites.js';
 import { Catalog } from './rows/catalog.js';
@@ -15,6 +17,7 @@ import type { Rules } from './rules.js';
 
 type EngineCommand =
   | RewriteCommand
+  | RepairCommand
   | {
       readonly op: 'announce';
       readonly process: Process;
@@ -85,6 +88,11 @@ export class Machines implements TimedMachine<EngineCommand>, AppMachines {
     return commandIn(draft) as EngineCommand;
   }
 
+  isRepair(command: EngineCommand): boolean {
+    return isRepair(command);
+  }
+
+  /** Only its run shows whether a repair grows the state. */
   grows(command: EngineCommand): boolean {
     return command.op === 'begin' || (command.op === 'write' && command.rows !== undefined);
   }
@@ -96,6 +104,7 @@ export class Machines implements TimedMachine<EngineCommand>, AppMachines {
   run(command: EngineCommand, context: WriteContext): Applied {
     // The engine bounds these commands by their size, and can't split them further.
     this.#group.tables.work.end();
+    if (isRepair(command)) return repair(this.#catalog, command);
     if (command.op !== 'announce') return this.#rewrites.run(command, context);
     this.#announcements.update(command.process, command.added, command.done, context.instance);
     return { result: null };
@@ -106,8 +115,9 @@ export class Machines implements TimedMachine<EngineCommand>, AppMachines {
     return jsonDraft(command.op === 'announce' ? { op: command.op } : { op: command.op, machine: command.machine });
   }
 
-  query(): null {
-    return null;
+  query(query: unknown, _: Millis, nowMs: Millis): unknown {
+    if (typeof query !== 'function') return null;
+    return (query as Inspection<unknown>)(new Inspector(this.#catalog, this.code), nowMs);
   }
 
   get nextExpiryMs(): Millis | null {

@@ -99,6 +99,21 @@ test('migrate runs once, beside the master, in several instances, while commands
   assert.ok(replicated.stateBytes < 1.1 * bytesBefore, 'the former rows are gone');
 });
 
+test('a repair is refused while migrate runs, which would lose it, and its retry works', async () => {
+  const { activity, cluster, deploy, propose, read, repair, submit } = await threeNodes(first, {
+    valueBytesMax: 1024 * 1024,
+  });
+  await propose(5000);
+  await deploy([second(() => 'migrated')]);
+  const switched = submit(0, { version: 2 });
+  await cluster.until('it has begun', () => Boolean(activity()?.migration?.node));
+  const put = { op: 'put', field: 'users', key: 0, value: { name: 'repaired' } };
+  await assert.rejects(repair(put, 'k'), { code: 'overloaded', message: /is being migrated/ });
+  await cluster.result(switched);
+  await repair(put, 'k');
+  assert.equal(await read(), '5000 repaired k');
+});
+
 test('a migrate that throws leaves the former version in force, until its fix is deployed', async () => {
   const { activity, cluster, deploy, propose, read } = await threeNodes(first);
   await propose(1);

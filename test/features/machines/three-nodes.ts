@@ -10,6 +10,12 @@ export async function threeNodes(first: AnyMachine, options: ClusterOptions = {}
     cluster.group(String(node)).proposals.submit({ machine: first.name, ...jsonDraft(command), ...more });
   const propose = async (command: unknown, more: Record<string, string | number> = {}) =>
     (await cluster.result(submit(command, more))).result;
+  /** Sends what the routes for repairs send. */
+  const repair = (command: object, idempotencyKey?: string) => {
+    const draft = jsonDraft({ machine: first.name, ...command });
+    const { proposals } = cluster.group(cluster.master);
+    return cluster.result(proposals.submit({ machine: '$machines', ...draft, idempotencyKey }, { isSystem: true }));
+  };
   const read = async (query: unknown = null, node = cluster.master) =>
     (await cluster.result(cluster.group(node).machines.query(first.name, query))).answer;
   const deploy = async (app: readonly AnyMachine[], ids = cluster.ids): Promise<void> => {
@@ -32,5 +38,5 @@ export async function threeNodes(first: AnyMachine, options: ClusterOptions = {}
     return found.map(({ valueJson }) => JSON.parse(String(valueJson)));
   };
   const activity = (node = cluster.master) => cluster.group(node).status().machineActivity[first.name];
-  return { activity, cluster, deploy, propose, read, submit, values };
+  return { activity, cluster, deploy, propose, read, repair, submit, values };
 }

@@ -128,6 +128,21 @@ test('full memory refuses a small command that writes much, but not one that shr
   assert.equal(await propose({ type: 'put', key: 'b', size: 10_000 }, { idempotencyKey: 'k' }), 1);
 });
 
+test('a full disk or full memory only accepts the repairs that shrink the state', async () => {
+  for (const code of ['store-unavailable', 'state-full']) {
+    const { cluster, propose, read, repair } = await threeNodes(notes);
+    for (const key of ['a', 'b']) await propose({ type: 'put', key, size: 100 });
+    const { memory } = cluster.node(cluster.master);
+    if (code === 'state-full') for (const id of cluster.others) memory.heard(id, memory.stateBytes - 10_000);
+    else for (const id of cluster.ids) cluster.setSpace(id, FULL);
+    await cluster.run(code === 'state-full' ? 0 : 3000);
+    await assert.rejects(repair({ op: 'put', field: '.', key: 'c', value: '' }), { code });
+    await repair({ op: 'put', field: '.', key: 'a', value: '' });
+    await repair({ op: 'delete', field: '.', key: 'b' });
+    assert.deepEqual(await read(), ['a']);
+  }
+});
+
 test('slow commands do not cost the master its lease', async () => {
   let work = (): void => {};
   const slow = defineMachine({ name: 'slow', initial: () => ({}), apply: () => work() });

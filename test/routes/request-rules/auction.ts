@@ -1,5 +1,13 @@
 // The machine that the examples of openapi.yaml ask. It answers every query with its last command.
+import { defineMachine } from 'paxmesh';
 import type { StateMachine } from '../../../src/state/state-machine.js';
+
+/** The machine that is repaired. */
+export const seats = defineMachine({
+  name: 'seats',
+  initial: () => ({ bookings: new Map<string, unknown>() }),
+  apply: ({ bookings }, seat: string) => bookings.set(seat, null).size,
+});
 
 export function auction(): StateMachine {
   let last = '';

@@ -4,7 +4,7 @@ import type { MembersView } from '../../../src/engine/views.js';
 import { Cluster } from '../../cluster/cluster.js';
 import { eventually } from '../../cluster/node-process.js';
 import { inWorld } from '../../world/tests.js';
-import { auction } from './auction.js';
+import { auction, seats } from './auction.js';
 import { call, LEASE_MS, OPS, type Site } from './site.js';
 import { checkOwnLimits, testRules } from './suite.js';
 
@@ -69,6 +69,7 @@ const SITES: Readonly<Record<string, (cluster: Cluster) => Promise<Site>>> = {
 function onEachSite(name: string, check: (site: Site) => Promise<void>): void {
   test(name, async () => {
     simulation.nodes.machinesFor = () => [auction()];
+    simulation.nodes.definitionsFor = () => [seats];
     for (const [where, start] of Object.entries(SITES)) {
       const cluster = await Cluster.start({ env: ENV });
       try {

@@ -48,6 +48,11 @@ async function withLoan(site: Site): Promise<Variant> {
   return { parameters };
 }
 
+async function withBooking(site: Site): Promise<Variant> {
+  await call(site, 'POST G/commands', { machine: 'seats', value: 'A1' });
+  return { parameters: { name: 'seats', field: 'bookings', key: 'A1' } };
+}
+
 /** Returns the fence of the holder. */
 export async function holdLock(site: Site): Promise<number> {
   return (await call(site, 'PUT G/locks/printer', { owner: 'bob', ttlMs }, 'lock-held')).json.fence;
@@ -115,6 +120,13 @@ const PREPARATIONS: Readonly<Record<string, Preparation>> = {
   async acquireLock(site) {
     await call(site, `DELETE G/locks/printer?fence=${await holdLock(site)}`);
     return { body: { owner: 'ada', ttlMs } };
+  },
+  putRow: withBooking,
+  deleteRow: withBooking,
+  async dropMachine(site) {
+    await withBooking(site);
+    await call(site, 'PUT G/machines/seats/rows?field=old&create=true', 1);
+    return { parameters: { name: 'seats', field: 'old', confirm: 'old' } };
   },
   releaseLock: async (site) => ({ body: { fence: await holdLock(site) } }),
 };

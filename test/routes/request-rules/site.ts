@@ -8,7 +8,7 @@ import { type Operation, resolve } from '../../openapi.js';
 export const LEASE_MS = 600_000;
 export const OPS = 'a-token-of-the-settings';
 
-/** A way into a cluster that has the servers a, b and c, the token OPS and the machine `auction`. */
+/** A way into a cluster that has the servers a, b and c, the token OPS and the machines in auction.ts. */
 export interface Site {
   /** Where the requests under test go. */
   readonly url: string;
@@ -56,8 +56,8 @@ export function hasParameter({ parameters }: Operation, name: string): boolean {
 
 export function addressOf(site: Site, operation: Operation, { parameters = {}, spelling }: Variant = {}): string {
   const examples = operation.parameters
-    .filter((each) => each.in === 'path')
-    .map(({ name, example }) => [name, example]);
+    .filter((each) => each.in === 'path' || (each.in === 'query' && each.required))
+    .map((each) => [each.name, each.in === 'path' ? each.example : 'any']);
   const query = new URLSearchParams({
     ...Object.fromEntries(examples),
     ...(hasParameter(operation, 'group') && { group: site.group }),
@@ -129,10 +129,11 @@ export async function call(
   ...tolerated: readonly string[]
 ): Promise<Answer> {
   const [method = '', path = ''] = request.split(' ');
+  const type = path.endsWith('/commands') ? 'application/x-ndjson' : 'application/json';
   const answer = await answerOf(
     await fetch(site.otherUrl + path.replace(/^G/, `/v1/groups/${site.group}`), {
       method,
-      headers: { authorization: `Bearer ${OPS}`, 'content-type': 'application/json' },
+      headers: { authorization: `Bearer ${OPS}`, 'content-type': type },
       body: JSON.stringify(body) ?? null,
     }),
   );

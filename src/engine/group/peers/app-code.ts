@@ -6,6 +6,7 @@
 //   shop@2:*          and those have one function for all commands
 //   shop@2:1a2b3c4d   and those have a function for the type with this checksum
 //   shop@2?*          the same for queries, and so is shop@2?1a2b3c4d
+//   shop@2.1a2b3c4d   and their `initial` has the field with this checksum, or with shop@2.* too many fields to report
 import { crc32 } from 'node:zlib';
 import type { NodeId } from '../../../core/ids.js';
 import type { AppCluster, AppMachines, Process } from '../../../state/app-machines.js';
@@ -30,17 +31,29 @@ interface Code {
   readonly signature: string;
 }
 
-const [COMMAND, QUERY] = [':', '?'];
+/** The members whose code declares something, and those of which that isn't known. */
+export interface Declaring {
+  readonly members: readonly NodeId[];
+  readonly unknown: readonly NodeId[];
+}
+
+const [COMMAND, QUERY, FIELD] = [':', '?', '.'];
+const REPORTED_FIELDS_MAX = 1000;
 
 export function reportedCode(apps: AppMachines | undefined): readonly KnownMachine[] {
-  const names = [...(apps?.code.values() ?? [])].flatMap(({ name, types, queryTypes }) =>
+  const names = [...(apps?.code.values() ?? [])].flatMap(({ name, types, queryTypes, fields }) =>
     [...types].flatMap(([version, list]) => [
       rulesName(name, version),
       ...(list ?? [null]).map((type) => nameOf(name, version, COMMAND, type)),
       ...(queryTypes.get(version) ?? [null]).map((type) => nameOf(name, version, QUERY, type)),
+      ...reportedFields(fields.get(version)).map((field) => nameOf(name, version, FIELD, field)),
     ]),
   );
   return names.map((name) => ({ name, version: 1, isRestored: false }));
+}
+
+function reportedFields(fields: readonly string[] = []): readonly (string | null)[] {
+  return fields.length > REPORTED_FIELDS_MAX ? [null] : fields;
 }
 
 export function rulesName(machine: string, version: number): string {
@@ -112,6 +125,43 @@ export class AppCode implements AppCluster {
     const able = this.#voters().filter((id) => has(id, from) && has(id, to) && !this.#group.tracker.isStopping(id));
     const node = able.find((id) => id !== this.#group.master()) ?? able[0];
     return node === undefined ? null : { node, epoch: this.epochOf(node) as number };
+  }
+
+  /** Returns the members that have reported no code for the version of a machine that is in use. */
+  lacking(machine: string): readonly NodeId[] {
+    const used = this.#group.replicated.features.apps?.heads.get(machine)?.version ?? 0;
+    return this.#memberIds.filter((id) => {
+      const names = this.#codeOf(id)?.names;
+      return (
+        names !== undefined && (used > 0 ? !names.has(rulesName(machine, used)) : this.#declared(id, machine) === 0)
+      );
+    });
+  }
+
+  /** A field counts in the version in use and in later ones. A member that is down counts with its last report. */
+  declaring(machine: string, field?: string): Declaring {
+    const used = this.#group.replicated.features.apps?.heads.get(machine)?.version ?? 0;
+    const reports = (id: NodeId, name: string | null): boolean => {
+      for (let version = this.#declared(id, machine); version >= Math.max(used, 1); version--)
+        if (this.#codeOf(id)?.names.has(nameOf(machine, version, FIELD, name))) return true;
+      return false;
+    };
+    const ids = this.#memberIds;
+    return {
+      members: ids.filter((id) => (field === undefined ? this.#declared(id, machine) > 0 : reports(id, field))),
+      unknown: ids.filter((id) => this.#codeOf(id) === undefined || (field !== undefined && reports(id, null))),
+    };
+  }
+
+  get #memberIds(): readonly NodeId[] {
+    return this.#group.tracker.current.members.map(({ id }) => id);
+  }
+
+  /** Like `#newestOn`, but it includes this node's low-level machines, as the reports of the others do. */
+  #declared(id: NodeId, machine: string): number {
+    return (
+      this.#newestOn(id, machine) || Number(id === this.self.node && this.#group.replicated.userMachines.has(machine))
+    );
   }
 
   #voters(): readonly NodeId[] {

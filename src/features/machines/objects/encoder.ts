@@ -7,7 +7,7 @@ import { membersOf } from './copies.js';
 /** Returns the name of an object that has a row of its own, because it's in several places. It's called for every object. */
 export type Link = (object: object) => number | undefined;
 
-const DEPTH_MAX = 1000;
+export const DEPTH_MAX = 1000;
 const PATH_STEPS_MAX = 8;
 const KEY_LENGTH_MAX = 64;
 const getterOf = (Object.prototype as unknown as { __lookupGetter__(name: string): unknown }).__lookupGetter__;

@@ -18,7 +18,7 @@ import { RowFormat } from '../../../state/tables/row-format.js';
 import { RowListeners } from '../../../state/tables/row-listeners.js';
 import { Table } from '../../../state/tables/table.js';
 import type { Tables } from '../../../state/tables/tables.js';
-import { ROWS, RowTable } from './row-table.js';
+import { ROWS, type Row, RowTable } from './row-table.js';
 import { TIMERS, TimerTable } from './timer-table.js';
 
 /** Where a machine's state is. */
@@ -47,6 +47,15 @@ export interface RunningRewrite extends Rewrite, Process {
   readonly untilMs: Millis;
   /** The last table number before it began. Those after it are its own. */
   readonly afterTable: number;
+}
+
+/** What a command has changed in a machine, in the form in which the real tables get it. */
+export interface Changes {
+  readonly writes: readonly (readonly [table: number, name: string, row: Row | undefined])[];
+  /** The numbers of the tables that it has added and removed. */
+  readonly added: readonly number[];
+  readonly removed: readonly number[];
+  readonly layout: Head;
 }
 
 export const WHOLE = '.';
@@ -96,6 +105,8 @@ export class Catalog {
   readonly watches = new RowListeners();
   readonly #heads: Table<Head>;
   readonly #directory: Table<{ readonly exists: boolean }>;
+  /** The kinds in the directory, including tentative changes. */
+  readonly #registered = new Set<string>();
   readonly #tables: Tables;
   /** By kind. A table only gets an object with its first row. */
   readonly #opened = new Map<string, RowTable | TimerTable>();
@@ -112,6 +123,8 @@ export class Catalog {
     this.#directory = new Table(tables, {
       ...DIRECTORY,
       ownedBytes: (kind) => this.#opened.get(kind)?.table.bytes ?? 0,
+      onChange: (_, next, kind) =>
+        void (next === undefined ? this.#registered.delete(kind) : this.#registered.add(kind)),
       onCommit: (_, next, kind) => {
         if (next === undefined && this.#opened.delete(kind)) tables.drop(kind);
       },
@@ -138,13 +151,43 @@ export class Catalog {
 
   /** Returns the number of a machine's rows and timers. */
   rowCount(machine: string): number {
-    let count = 0;
-    for (const [kind, { table }] of this.#opened)
-      if (kind.startsWith(`@${machine}.`) || kind.startsWith(`@${machine}!`)) count += table.size;
-    return count;
+    return this.#kindsOf(machine).reduce((sum, kind) => sum + (this.#opened.get(kind)?.table.size ?? 0), 0);
+  }
+
+  /** Returns the memory of a machine's rows and timers. */
+  bytesOf(machine: string): number {
+    return this.#kindsOf(machine).reduce((sum, kind) => sum + (this.#opened.get(kind)?.table.bytes ?? 0), 0);
+  }
+
+  #kindsOf(machine: string): readonly string[] {
+    return [...this.#registered].filter((kind) => kind.startsWith(`@${machine}.`) || kind.startsWith(`@${machine}!`));
   }
 
   // Only commands can call the rest.
+
+  /** `written` is called for each row that is set. */
+  commit({ writes, added, removed, layout }: Changes, written?: (table: number, row: Row) => void): void {
+    const { name: machine } = layout;
+    if (!this.heads.get(machine)?.version) {
+      for (const id of [layout.fields, layout.shared]) this.register(rowsKind(machine, id));
+      this.register(timersKind(machine, layout.timers));
+    }
+    const isRemoved = removed.length === 0 ? undefined : new Set(removed);
+    for (const [id, name, row] of writes) {
+      if (isRemoved?.has(id)) continue;
+      this.rows(machine, id).table.set(name, row);
+      if (row !== undefined) written?.(id, row);
+    }
+    for (const id of added) this.register(rowsKind(machine, id));
+    for (const id of removed) this.drop(rowsKind(machine, id));
+    if (layout !== this.heads.get(machine)) this.setHead(layout);
+  }
+
+  /** Its head stays, as that of a machine without rows, so that a later machine with this name uses new numbers. */
+  dropMachine(machine: string): void {
+    for (const kind of this.#kindsOf(machine)) this.drop(kind);
+    this.setHead({ ...NO_HEAD, name: machine, lastTable: this.headOf(machine).lastTable });
+  }
 
   setHead(head: Head): void {
     this.#heads.set(head.name, head);

@@ -23,12 +23,21 @@ export const TIMERS = {
 export class TimerTable {
   readonly table: Table<TimerRow>;
   readonly lists = new TimerLists();
+  /** Those that were postponed after a failure or a crash. */
+  readonly failing = new TimerLists();
 
   constructor(tables: Tables, kind: string) {
     this.table = new Table<TimerRow>(tables, {
       ...TIMERS,
       kind,
-      onChange: (former, next) => this.lists.replace(former, next),
+      onChange: (former, next) => {
+        this.lists.replace(former, next);
+        this.failing.replace(ifFailing(former), ifFailing(next));
+      },
     });
   }
+}
+
+function ifFailing(timer: TimerRow | undefined): TimerRow | undefined {
+  return timer !== undefined && timer.failures + timer.crashes > 0 ? timer : undefined;
 }
