@@ -7,7 +7,6 @@ import { type ClusterReports, groupsIn, newestStatus, reportsOn } from '#health'
 import { Polled, whileVisible } from './polled.js';
 import { events, firstGroup, group, inGroup, request } from './server.js';
 
-export { poll } from './polled.js';
 export type { ClusterNode, GroupReport, MemberView, RoundView };
 
 export interface Cluster extends ClusterReports {

@@ -38,16 +38,6 @@ export function whileVisible(work: (signal: AbortSignal) => Promise<void>): () =
   });
 }
 
-/** Calls `read` repeatedly while the page is visible, and immediately when a signal that it reads before its first await changes. */
-export function poll(everyMs: number, read: () => Promise<void>): () => void {
-  return whileVisible(async (signal) => {
-    while (!signal.aborted) {
-      await read();
-      await pause(everyMs);
-    }
-  });
-}
-
 /** Returns one value, or a series of them. The signals that it reads before its first await are its question. */
 type Read<Value> = (signal: AbortSignal) => Promise<Value> | AsyncIterable<Value>;
 
