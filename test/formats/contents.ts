@@ -261,8 +261,22 @@ async function fillMachines(writer: SampleWriter, round: string): Promise<void> 
   await fillRows(writer, round);
 }
 
+async function fillRepairs(writer: SampleWriter, round: string): Promise<void> {
+  const rows = `${G}/machines/shapes/rows`;
+  const value = { at: { $: 'Date', v: '2027-01-15T08:00:00.000Z' } };
+  await writer.call(`PUT ${rows}?field=values&key=${round}-repaired`, value, { 'idempotency-key': `${round}-repair` });
+  await writer.call(`DELETE ${rows}?field=values&key=true`);
+  // The shared object makes the drop take two commits.
+  const shared = { $: 'shared', id: 1_000_000, v: { round } };
+  await writer.call(`PUT ${rows}?field=dropped&create=true`, { $: 'Map', v: [1, 2].map((key) => [key, shared]) });
+  await writer.call(`DELETE ${G}/machines/shapes?field=dropped&confirm=dropped`);
+  await writer.call(`DELETE ${G}/machines/retired-${round}?confirm=retired-${round}`);
+  writer.reads.push({ line: `GET ${rows}?field=values` });
+}
+
 async function fillRows(writer: SampleWriter, round: string): Promise<void> {
   for (const type of ['fill', 'edit']) await writer.command('shapes', { type, round });
+  await fillRepairs(writer, round);
   await writer.command('members', { type: 'visit' });
   // Each retry of a failed timer is announced first.
   const failures = async () => (await writer.call(`GET ${G}`)).machineActivity['flaky']?.failures ?? 0;

@@ -29,12 +29,13 @@ export function addressesOf(nodes: number): (id: string) => Record<string, strin
   });
 }
 
-/** Starts a cluster whose app only has version 1 of each machine. */
+/** Starts a cluster whose app only has version 1 of each machine, and two more that the next deploy removes. */
 export async function startFirstVersions(nodes: number, program: readonly string[], env: Record<string, string>) {
   const cluster = await Cluster.make({ nodes, program, env: { ...SAMPLE_ENV, ...env }, envOf: addressesOf(nodes) });
   const first = join(cluster.directory, 'first.mjs');
   const source = `import * as all from '${pathToFileURL(MACHINES)}';
-    export default Object.values(all).map((machine) => machine.upgrade?.from ?? machine);`;
+    export default Object.values(all).map((machine) => machine.upgrade?.from ?? machine);
+    export const retired = ['early', 'late'].map((round) => ({ ...all.shapes, name: 'retired-' + round }));`;
   await writeFile(first, source);
   await startWith(cluster, first);
   return cluster;
