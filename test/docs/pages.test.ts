@@ -4,6 +4,8 @@ import { runPage } from './run-page.js';
 
 test('the machine of docs/state-machines.md does what it shows', () =>
   runPage('docs/state-machines.md', { machines: true }));
+test('the commands of docs/inspect-and-repair.md print what it shows', () =>
+  runPage('docs/inspect-and-repair.md', { machines: true }));
 test('the commands of docs/http-api.md print what it shows', () => runPage('docs/http-api.md'));
 test('the commands of docs/operations/tokens.md print what it shows', () => {
   const token = 'an-administrator-of-tests';
