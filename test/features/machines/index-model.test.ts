@@ -85,7 +85,7 @@ test('lookups and watches agree with a sorted scan through undo, checkpoints, re
   const seed = Number(process.env['SEED'] ?? 1);
   const random = new Random(seed);
   let app = appWith(APPS[0] ?? []);
-  const { cluster, deploy, propose, read, submit } = await threeNodes(app, { seed });
+  const { cluster, deploy, propose, read, repair, submit } = await threeNodes(app, { seed });
   const model = initial();
   const expected = (query: number) => lookUp(model, new Random(query));
   /** The answers that no change has been reported for. */
@@ -104,6 +104,12 @@ test('lookups and watches agree with a sorted scan through undo, checkpoints, re
       seeds.map((each) => (isRejected(each) ? 'undo' : program(model, each))),
       `round ${round}`,
     );
+    if (round % 4 === 0) {
+      const [key, value] = [random.below(50), { score: random.below(50), city: 'Oslo' }];
+      const isDeleted = round % 8 === 0 && model.users.delete(key);
+      await repair(isDeleted ? { op: 'delete', field: 'users', key } : { op: 'put', field: 'users', key, value });
+      if (!isDeleted) model.users.set(key, value);
+    }
     await cluster.run(50);
     for (const id of cluster.ids) {
       const query = random.below(2 ** 31);

@@ -8,12 +8,13 @@ import type { Bounds } from '../../../../packages/client/src/define-index.js';
 import type { Millis } from '../../../core/ids.js';
 import type { AppIndexes } from '../../../state/app-machines.js';
 import { WrongReturn } from '../../../state/state-machine.js';
-import type { MachineHost } from '../machine-host.js';
 import type { Collection } from '../objects/collection.js';
 import type { Session } from '../objects/session.js';
+import type { Catalog } from '../rows/catalog.js';
 import type { RowTable } from '../rows/row-table.js';
 import { tableTagOf } from '../rows/stored-value.js';
-import { Attempts, runLimited } from '../time-limit.js';
+import type { Rules } from '../rules.js';
+import { Attempts, type Interrupter, runLimited } from '../time-limit.js';
 import { ChangedEntries } from './changed-entries.js';
 import { indexFailure, type KeyOf, placeOfField } from './keys.js';
 import { type Keyed, RowIndex } from './row-index.js';
@@ -27,6 +28,15 @@ const STALE_ROWS_MAX = 512;
 const SLICE_ROWS = 1000;
 const SLICE_MS: Millis = 3;
 
+/** What the indexes use of their MachineHost. */
+interface Host {
+  readonly name: string;
+  readonly catalog: Catalog;
+  readonly running: Rules | undefined;
+  readonly interrupter: Interrupter;
+  warn(subject: string, name: string, detail: string): void;
+}
+
 interface Kept {
   readonly index: RowIndex;
   readonly field: string;
@@ -38,13 +48,13 @@ interface Kept {
 }
 
 export class MachineIndexes implements AppIndexes {
-  readonly #host: MachineHost;
+  readonly #host: Host;
   readonly #now: () => Millis;
   #kept: readonly Kept[] = [];
   #hasWaitingCommand = false;
   #hasMemory = true;
 
-  constructor(host: MachineHost, now: () => Millis) {
+  constructor(host: Host, now: () => Millis) {
     this.#host = host;
     this.#now = now;
   }
