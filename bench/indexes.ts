@@ -1,4 +1,5 @@
 // The cost of indexes and of watches, on three servers with a million rows. `node dist/bench/indexes.js --help`
+import { setMaxListeners } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -151,14 +152,20 @@ try {
       await timed(() => club.read({ type: 'user', id: Math.floor(Math.random() * ROWS) }), 2000),
     ],
   );
-  for (const more of [500, 5000])
+  for (const more of [300, 3000])
     rows.push([
       `a command that looks up and adds ${count(more)} rows`,
       await timed(() => club.propose({ type: 'signUp', more }), 5),
     ]);
 
-  const unwatched = await commandMicros(WATCHES, 1);
+  const loneMicros = async (): Promise<number> => {
+    const all: number[] = [];
+    while (all.length < 5) all.push(await commandMicros(WATCHES, 1));
+    return median(all);
+  };
+  const unwatched = await loneMicros();
   const closing = new AbortController();
+  setMaxListeners(WATCHES, closing.signal);
   for (let id = 0; id < WATCHES; id++) {
     const query = new URLSearchParams({ query: JSON.stringify({ type: 'user', id }), watch: 'true', read: 'local' });
     const response = await fetch(new URL(`/v1/groups/main/machines/club?${query}`, follower));
@@ -167,8 +174,7 @@ try {
       if (!closing.signal.aborted) throw error;
     });
   }
-  await commandMicros(WATCHES, 1);
-  const watched = await commandMicros(WATCHES, 1);
+  const watched = await loneMicros();
   const { runs } = await meters();
   for (let command = 0; command < 100; command++) {
     await club.propose({ type: 'score', among: WATCHES });

@@ -27,8 +27,8 @@ function appWith(...indexes: object[]) {
     initial,
     indexes: { users: indexes as never[] },
     apply: {
-      fill({ users }, { count }: { count: number }) {
-        for (const end = users.size + count; users.size < end; ) users.set(users.size, userOf(users.size));
+      fill({ users }, { from, count }: { from?: number; count: number }) {
+        for (let id = from ?? users.size, end = id + count; id < end; id++) users.set(id, userOf(id));
       },
       signUp({ users }, { from, to }: { from: number; to: number }) {
         for (let id = from; id < to; id++)
@@ -39,6 +39,7 @@ function appWith(...indexes: object[]) {
         for (let left = count; left > 0; left--) users.delete(byAge.first(users)?.[0] ?? -1);
         return [...users.keys()];
       },
+      delete: ({ users }, { id }: { id: number }) => users.delete(id),
       put: ({ users }, { id, email }: { id: number; email: string }) => void users.set(id, { email, age: 0 }),
       find({ users }, { email }: { email: string }) {
         try {
@@ -105,6 +106,17 @@ for (const [fault, email] of [
     assert.equal(await read({ type: 'email', email: userOf(19).email }), 19);
   });
 }
+
+test('an entry can take the place and the key of a deleted one', async () => {
+  const { propose, read } = await threeNodes(appWith(byEmail, byAge), { nodes: ['a'] });
+  for (const id of [1, 2]) await propose({ type: 'put', id, email: 'ada' });
+  for (const id of [1, 2]) await propose({ type: 'delete', id });
+  for (const id of [3, 1]) await propose({ type: 'put', id, email: 'ada' });
+  // Enough changes for an update, which then finds entry 1 in the place of entry 2.
+  await propose({ type: 'fill', from: 10, count: 200 });
+  await propose({ type: 'delete', id: 3 });
+  assert.equal(await read({ type: 'email', email: 'ada' }), 1);
+});
 
 test('a command only wakes the watches that have read what it changes', async () => {
   const { cluster, propose } = await threeNodes(appWith(byEmail), { nodes: ['a'], valueBytesMax: 2 ** 20 });

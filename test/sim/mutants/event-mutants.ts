@@ -90,7 +90,7 @@ const IN_INDEXES: readonly Mutant[] = Object.entries({
   'a lookup misses a change of a shared object in its command': { 'lookups-see-shared-objects': skip },
   'a lookup sees a change of a rejected command': { 'lookups-forget-rejected-commands': instead('if (false)') },
   'an index misses a change of a shared object': { 'shared-objects-make-rows-stale': skip },
-  'a watch misses a new entry in its range of an index': { 'ranges-wake-their-watches': never },
+  'a watch misses a new entry in its range of an index': { 'ranges-wake-their-watches': always },
   'a watch misses a change of a row that it has looked up': { 'watches-know-their-rows': skip },
   'a watch misses a change of a Map that it has scanned instead of an index': { 'watches-know-their-tables': skip },
 }).map(([name, changes]) =>

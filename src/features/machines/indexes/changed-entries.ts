@@ -61,7 +61,7 @@ export class ChangedEntries {
     this.#overlay = collection.overlay;
     this.#keyOf = keyOf;
     this.#field = field;
-    for (const name of index?.stale ?? this.#overlay.base?.names() ?? []) this.#reread(collection, name);
+    for (const name of index?.stale.keys() ?? this.#overlay.base?.names() ?? []) this.#reread(collection, name);
   }
 
   /** Returns the entries within the bounds. Throws IndexFailed. */

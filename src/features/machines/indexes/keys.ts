@@ -16,11 +16,17 @@ export type KeyOf = AnyIndex['keyOf'];
 
 export interface Entry {
   readonly key: IndexKey;
-  readonly row: Row;
+  /** Only replaced by a later version with the same name and order. */
+  row: Row;
 }
 
+/** The names only decide between a deleted row and the one that has got its order. */
 export function compareEntries(one: Entry, other: Entry): number {
-  return compareIndexKeys(one.key, other.key) || one.row.order - other.row.order;
+  return (
+    compareIndexKeys(one.key, other.key) ||
+    one.row.order - other.row.order ||
+    (one.row.name === other.row.name ? 0 : one.row.name < other.row.name ? -1 : 1)
+  );
 }
 
 /**

@@ -17,7 +17,7 @@ import type { Rules } from '../rules.js';
 import { Attempts, type Interrupter, runLimited } from '../time-limit.js';
 import { ChangedEntries } from './changed-entries.js';
 import { indexFailure, type KeyOf, placeOfField } from './keys.js';
-import { type Keyed, RowIndex } from './row-index.js';
+import { type Keyed, type Pending, RowIndex } from './row-index.js';
 
 /** A lookup without an index sorts the whole Map. */
 const LARGE_MAP_SIZE = 1000;
@@ -144,7 +144,7 @@ export class MachineIndexes implements AppIndexes {
     // A first build takes long, so the indexes that are in use go first.
     const due = this.#kept.filter((kept) => this.#isDue(kept));
     const next = due.find(({ index }) => index.isBuilt) ?? due.find(({ isAwaited }) => isAwaited) ?? due[0];
-    if (next !== undefined) this.#updateSlice(next);
+    if (next !== undefined && !next.index.finishBuild()) this.#updateSlice(next);
     return next !== undefined;
   }
 
@@ -176,8 +176,8 @@ export class MachineIndexes implements AppIndexes {
     const { index, field } = kept;
     const [results, until] = [[] as Keyed[], this.#now() + SLICE_MS];
     const [first] = index.pending();
-    const slow = kept.slow?.name === first ? kept.slow : undefined;
-    let current: string | undefined;
+    const slow = kept.slow?.name === first?.name ? kept.slow : undefined;
+    let current: Pending | undefined;
     const run = (): void => {
       for (current of index.pending()) {
         const count = results.push(index.keyed(current));
@@ -188,20 +188,20 @@ export class MachineIndexes implements AppIndexes {
     [kept.repeated, kept.slow] = [0, undefined];
     try {
       const interruption = runLimited(this.#host.interrupter, run, slow?.attempts.nextMs);
-      if (interruption !== null && current !== undefined && results.at(-1)?.name !== current) {
+      if (interruption !== null && current !== undefined && results.at(-1)?.name !== current.name) {
         const attempts = slow?.attempts ?? new Attempts();
         attempts.interrupted(interruption);
-        if (attempts.excess === null) kept.slow = { name: current, attempts };
+        if (attempts.excess === null) kept.slow = { name: current.name, attempts };
         else failure = { cause: new WrongReturn(`keyOf ${attempts.excess}`) };
       }
     } catch (cause) {
       failure = { cause };
     }
     index.sortIn(results);
-    if (failure === undefined) return;
-    const error = indexFailure(field, current as string, failure.cause);
-    index.fail(current as string, error);
+    if (failure === undefined || current === undefined) return;
+    const error = indexFailure(field, current.name, failure.cause);
+    index.fail(current, error);
     const advice = 'its lookups fail until you fix its function, or repair that entry with paxmesh machines put';
-    this.#host.warn(`keyOf ${field} ${current}`, 'index-failed', `${error.detail}; ${advice}`);
+    this.#host.warn(`keyOf ${field} ${current.name}`, 'index-failed', `${error.detail}; ${advice}`);
   }
 }

@@ -15,26 +15,30 @@ import {
   indexKeyOf,
 } from '../../../../packages/client/src/define-index.js';
 import type { IndexFailed } from '../../../state/state-machine.js';
-import { NameMap } from '../../../state/tables/name-map.js';
 import { RowListeners } from '../../../state/tables/row-listeners.js';
 import { SortedList } from '../../../state/tables/sorted-list.js';
 import { Copies } from '../objects/copies.js';
 import { storedKeyOf } from '../objects/session.js';
 import type { Row, RowTable } from '../rows/row-table.js';
+import { EntriesByRow } from './entries-by-row.js';
 import { compareEntries, type Entry, type KeyOf } from './keys.js';
 
-/** What `keyOf` has returned for a row. */
-export interface Keyed {
+export interface Pending {
   readonly name: string;
   /** Undefined if the row is gone. */
   readonly row: Row | undefined;
+}
+
+/** What `keyOf` has returned for a row. */
+export interface Keyed extends Pending {
   readonly key: IndexKey | null;
   /** The names of the shared objects in the row. */
   readonly shared: readonly string[];
 }
 
 /** Memory besides the characters, in bytes. */
-const [ENTRY_BYTES, PART_BYTES, SHARED_BYTES] = [150, 24, 350];
+const [ENTRY_BYTES, PART_BYTES, SHARED_BYTES] = [120, 16, 350];
+const RUNS_PER_SLICE = 4;
 const NO_NAMES: ReadonlySet<string> = new Set();
 const NOT_SHARED: readonly string[] = [];
 
@@ -43,12 +47,14 @@ export class RowIndex {
   readonly keyOf: KeyOf;
   /** The number of the machine's table of shared objects. */
   readonly sharedId: number;
-  readonly sorted = new SortedList(compareEntries, { isEager: true });
-  /** The names of the rows whose entries might be wrong or missing. */
-  readonly stale = new Set<string>();
+  /** It's only eager once it's built, because inserting each entry in its place takes several times as long. */
+  readonly sorted = new SortedList(compareEntries);
+  /** The names of the rows whose entries might be wrong or missing, with those entries. */
+  readonly stale = new Map<string, Entry | undefined>();
+  isBuilt = false;
   bytes = 0;
   readonly #findShared: () => RowTable | undefined;
-  readonly #entries = new NameMap<Entry>();
+  readonly #entries = new EntriesByRow();
   /** For each shared object, the rows that have it, and the reverse. */
   readonly #holders = new Map<string, Set<string>>();
   readonly #sharedIn = new Map<string, readonly string[]>();
@@ -56,7 +62,9 @@ export class RowIndex {
   readonly #ranges = new RowListeners<IndexKey>();
   /** The first build hasn't read the rows after this order yet. */
   #readThrough = 0;
-  #failure: (Pick<Keyed, 'name' | 'row'> & { readonly error: IndexFailed }) | null = null;
+  /** Set while the first build has all entries, and sorts them. */
+  #sorting: Generator<void> | undefined;
+  #failure: (Pending & { readonly error: IndexFailed }) | null = null;
   /** The shared objects that the last call of `keyed` has read. */
   #lastShared = NOT_SHARED;
   readonly #copies = new Copies((id) => this.#copyShared(String(id)));
@@ -67,10 +75,6 @@ export class RowIndex {
     this.keyOf = keyOf;
     this.sharedId = sharedId;
     this.#findShared = findShared;
-  }
-
-  get isBuilt(): boolean {
-    return this.#readThrough === Number.POSITIVE_INFINITY;
   }
 
   get isWatched(): boolean {
@@ -88,31 +92,35 @@ export class RowIndex {
   }
 
   /** Called by the table for each change, including a tentative one and its undo. */
-  readonly touch = (name: string, next: Row | undefined): void => {
-    const entry = this.#entries.get(name);
+  readonly touch = (name: string, next: Row | undefined, former: Row | undefined): void => {
+    const entry = this.#entryOf(name, former);
     const isAsIndexed = entry?.row === next || (entry === undefined && (next as Row).order > this.#readThrough);
     if (isAsIndexed && !this.#sharedIn.has(name)) this.stale.delete(name);
-    else this.stale.add(name);
+    else this.stale.set(name, entry);
   };
+
+  #entryOf(name: string, row: Row | undefined): Entry | undefined {
+    return this.stale.has(name) ? this.stale.get(name) : row && this.#entries.get(row);
+  }
 
   readonly #touchShared = (shared: string, next: Row | undefined, former: Row | undefined): void => {
     // Only the number of its holders has changed.
     if (next?.value === former?.value) return;
     const holders = this.holdersOf(shared);
-    for (const name of holders) this.stale.add(name);
+    for (const name of holders) this.stale.set(name, this.#entryOf(name, this.table.table.peek(name)));
     if (this.#failure !== null && holders.has(this.#failure.name)) this.#failure = null;
   };
 
-  /** Yields the names of the rows whose keys are needed next. Each must reach `sortIn` before any later one. */
-  *pending(): Generator<string> {
-    yield* this.stale;
-    if (this.isBuilt) return;
-    for (const { name } of this.table.ordered.from(({ order }) => (order > this.#readThrough ? 1 : -1))) yield name;
+  /** Yields the rows whose keys are needed next. Each must reach `sortIn` before any later one. */
+  *pending(): Generator<Pending> {
+    for (const name of this.stale.keys()) yield { name, row: this.table.table.peek(name) };
+    const after = this.#readThrough;
+    if (after === Number.POSITIVE_INFINITY) return;
+    for (const row of this.table.ordered.from(({ order }) => (order > after ? 1 : -1))) yield { name: row.name, row };
   }
 
   /** Calls `keyOf`, so it needs a time limit. Throws what that throws. */
-  keyed(name: string): Keyed {
-    const row = this.table.table.peek(name);
+  keyed({ name, row }: Pending): Keyed {
     if (row === undefined) return { name, row, key: null, shared: NOT_SHARED };
     this.#lastShared = NOT_SHARED;
     this.#copies.inner.length = 0;
@@ -130,27 +138,47 @@ export class RowIndex {
     return this.#sharedCopies.get(name);
   }
 
-  /** Takes the results of `keyed` for the first names of `pending`. */
+  /** Takes the results of `keyed` for the first rows of `pending`. */
   sortIn(results: readonly Keyed[]): void {
     this.#failure = null;
     for (const { name, row, key, shared } of results) {
-      const former = this.#entries.get(name);
-      const entry = row === undefined || key === null ? undefined : { key, row };
-      this.sorted.replace(former, entry);
-      if (former !== undefined) this.#entries.delete(name);
-      if (entry !== undefined) this.#entries.add(name, entry);
-      this.bytes += bytesOf(entry) - bytesOf(former);
+      const former = this.#entryOf(name, row);
+      this.#replace(former, row === undefined || key === null ? undefined : { key, row });
       this.#setShared(name, shared);
       if (!this.stale.delete(name) && row !== undefined) this.#readThrough = Math.max(this.#readThrough, row.order);
+      if (!this.isWatched) continue;
       // Even if the key is the same, because a query can have seen another one while the row was stale.
-      if (this.isWatched) for (const each of [former, entry]) if (each !== undefined) this.#notify(each.key);
+      if (former !== undefined) this.#notify(former.key);
+      if (key !== null) this.#notify(key);
     }
-    if (this.#readThrough >= (this.table.ordered.last?.order ?? 0)) this.#readThrough = Number.POSITIVE_INFINITY;
+    if (this.isBuilt || this.#readThrough < (this.table.ordered.last?.order ?? 0)) return;
+    this.#readThrough = Number.POSITIVE_INFINITY;
+    this.#sorting = this.sorted.becomeEager();
+  }
+
+  #replace(former: Entry | undefined, next: Entry | undefined): void {
+    if (former !== undefined && next !== undefined && compareEntries(former, next) === 0) {
+      former.row = next.row;
+      return;
+    }
+    this.sorted.replace(former, next);
+    if (former !== undefined) this.#entries.delete(former);
+    if (next !== undefined) this.#entries.add(next);
+    this.bytes += bytesOf(next) - bytesOf(former);
+  }
+
+  /** Does a slice of the last step of the first build, during which `sortIn` must wait. Returns false if that isn't under way. */
+  finishBuild(): boolean {
+    const sorting = this.#sorting;
+    for (let left = RUNS_PER_SLICE; sorting !== undefined && left > 0; left--)
+      this.isBuilt = sorting.next().done === true;
+    if (this.isBuilt) this.#sorting = undefined;
+    return sorting !== undefined;
   }
 
   /** Called if the last call of `keyed` has thrown, or never ends. */
-  fail(name: string, error: IndexFailed): void {
-    this.#failure = { name, row: this.table.table.peek(name), error };
+  fail({ name, row }: Pending, error: IndexFailed): void {
+    this.#failure = { name, row, error };
     this.#setShared(name, this.#lastShared);
     this.#ranges.notifyAll();
   }
