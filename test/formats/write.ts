@@ -91,9 +91,9 @@ async function writePart(part: string, nodes: number, env: Record<string, string
   for (const round of ['early', 'late']) await writer.command(`retired-${round}`, { type: 'fill', round });
   await upgradeMachines(cluster, dyingMachines);
   await fill(writer, 'early');
-  // The nodes' clocks jump ahead, so that the checkpoint has late idempotency keys.
+  // The nodes' clocks jump ahead, so that the checkpoint has late idempotency keys. They take that for a pause, and drop requests.
   for (const node of cluster.nodes) node.signal('SIGUSR2');
-  await eventually('a write after the jump', () => writer.call(`PUT ${G}/kv/later`, 1).then(Boolean));
+  await eventually('a write after the jump', () => writer.call(`PUT ${G}/kv/later`, 1).then(Boolean, () => false));
   for (const group of ['main', 'early']) await checkpoint(group);
 
   await fill(writer, 'late');
