@@ -1,4 +1,5 @@
 // What ends first when an app closes, with the Fastify plugin and with `attach`.
+// in its own process, because `cluster` needs the only node
 import assert from 'node:assert/strict';
 import { createServer, type RequestListener } from 'node:http';
 import { attach, cluster, defineMachine, type Paxmesh } from '../../src/index.js';
