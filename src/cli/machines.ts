@@ -3,7 +3,7 @@ import { counted, timeOf } from '../health/words.js';
 import type { OptionValues } from '../node/config/arguments.js';
 import { print, printBlock, printJson } from '../node/terminal.js';
 import { CLIENT_OPTIONS, type Client, parseCall, TIMEOUT_OPTION } from './client.js';
-import { type Actions, type Command, checkOptions, chooseAction, usageOf, wholeNumber } from './command.js';
+import { type Actions, type Command, checkOptions, chooseAction, UsageError, usageOf, wholeNumber } from './command.js';
 import { sizeOf } from './transfer.js';
 import { readValue } from './value.js';
 
@@ -68,6 +68,10 @@ const ACTIONS: Actions<Run> = {
   query: {
     words: 'MACHINE [JSON]',
     async run(call, [name, query]) {
+      if (query !== undefined && /^[a-z_][\w-]*$/i.test(query) && !isJson(query))
+        throw new UsageError(
+          `${query} is not JSON; write '{"type":"${query}"}' for a named query, or '"${query}"' for a string`,
+        );
       printJson(await call.request('GET', '', { name, query }));
     },
   },
@@ -76,11 +80,22 @@ const ACTIONS: Actions<Run> = {
     options: ['prefix', 'limit'],
     run: (call, [name, field], { prefix }) => call.printPages('/rows', { name, field, prefix }, rowLine),
   },
+  get: {
+    words: 'MACHINE FIELD KEY',
+    async run(call, [name, field, key]) {
+      const [row] = (JSON.parse(await call.request('GET', '/rows', { name, field, key })) as RowPage).items;
+      print(JSON.stringify(call.client.json ? row : row?.value));
+    },
+  },
   put: {
     words: 'MACHINE FIELD [KEY] JSON',
     options: ['create'],
     async run(call, [name, field, ...rest], { create }) {
       const [json, key] = rest.toReversed();
+      if (key === undefined && json !== undefined && json !== '-' && !/^\s*["[{]/.test(json) && !isJson(json))
+        throw new UsageError(
+          `${json} is not JSON; if it is a key, add the value after it, and if it is a string, put it in double quotes`,
+        );
       const { body } = readValue(json === '-' ? undefined : json, { bytes: true });
       const text = await call.request('PUT', '/rows', { name, field, key, create }, body);
       call.printCommit(`put ${key === undefined ? field : `${field} ${key}`}`, text);
@@ -110,10 +125,10 @@ const ACTIONS: Actions<Run> = {
 export const machines: Command = {
   usage: usageOf(ACTIONS),
   description: `Shows and repairs the state of the app's machines, even on a node without their code. All but query
-need an admin token. rows prints the fields, or the entries of a Map or a Set, in the form that put
-takes. FIELD is . if the state is itself a Map or a Set. KEY is JSON, but most strings need no
-quotes, and put reads standard input if JSON is -. drop deletes a field, or a machine with its
-timers, once no server's code declares it.`,
+need an admin token. rows prints the fields, or the entries of a Map or a Set, and get the value of
+one entry, in the form that put takes. FIELD is . if the state is itself a Map or a Set. KEY is JSON,
+but most strings need no quotes, and put reads standard input if JSON is -. drop deletes a field, or
+a machine with its timers, once no server's code declares it.`,
   options: {
     prefix: { type: 'string', value: 'TEXT', help: 'for rows: only fields or keys that begin with it' },
     limit: { type: 'string', value: 'N', help: 'for rows and timers: print at most this many' },
@@ -137,6 +152,15 @@ timers, once no server's code declares it.`,
     await run(new Call(client, values), words, values);
   },
 };
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 function machineBlock(machine: MachineItem): readonly string[] {
   const { name, version, rows, bytes, fields, fieldCount, timers, failingTimers, failures, lastFailure, withoutCode } =

@@ -37,6 +37,10 @@ test('an admin lists, reads, repairs and drops, and keys stay text', async () =>
   assert.equal(await run('rows seats'), 'sold 2\nbookings (Map with 2 entries)\n');
   assert.equal(await run('rows seats bookings'), `${odd} ${at}\nA1 ${at}\n`);
   assert.equal(JSON.parse(await run('rows seats bookings --prefix A --json')).key, 'A1');
+  assert.equal(await run('get seats bookings A1'), `${at}\n`);
+  assert.equal(typeof JSON.parse(await run('get seats bookings A1 --json')).etag, 'string');
+  assert.match(await run('get seats bookings A'), /^3 .*has no key "A"/);
+  assert.match(await run('get seats sold A1'), /^1 .*has no keys/);
   assert.match(
     await run('timers seats'),
     /^2200-01-01T00:00:00.000Z again {"type":"book","seat":"A1"} \(in \d+ days\)\n$/,
@@ -52,4 +56,18 @@ test('an admin lists, reads, repairs and drops, and keys stay text', async () =>
   assert.match(await run('drop seats old'), /^1 .*add --confirm old/);
   assert.match(await run('drop seats old --confirm old --json'), /^{"instanceId":\d+/);
   assert.equal(await run('rows seats'), 'sold 2\nbookings (Map with 1 entry)\n');
+});
+
+test('a mistyped command says what to type instead', async () => {
+  const run = async (line: string) => {
+    const { status, stderr } = await paxmesh(['machines', ...line.split(' ')]);
+    return `${status} ${stderr}`;
+  };
+  assert.match(await run('query seats year'), /^2 .*write '{"type":"year"}' for a named query/);
+  assert.match(await run('put seats bookings A1'), /^2 .*if it is a key, add the value after it/);
+  assert.match(
+    await run('set seats sold 1'),
+    /^2 paxmesh: unknown action set; machines has list, query, rows, get, put/,
+  );
+  assert.match(await run('lst'), /^2 .*did you mean list/);
 });
