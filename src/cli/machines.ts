@@ -192,7 +192,7 @@ function timerLine({ name, command, dueAt, dueInMs, failures, crashes }: TimerPa
   const notes = [
     dueInMs < 0 ? `${timeOf(-dueInMs)} late` : `in ${timeOf(dueInMs)}`,
     ...(failures > 0 ? [counted(failures, 'failure')] : []),
-    ...(crashes > 0 ? [counted(crashes, 'ended process', 'ended processes')] : []),
+    ...(crashes > 0 ? [`${counted(crashes, 'attempt')} crashed or hung`] : []),
   ];
   return `${dueAt ?? '-'} ${name} ${JSON.stringify(command)} (${notes.join(', ')})`;
 }
