@@ -55,7 +55,7 @@ immediately, and keeps its rights and idempotency keys.`,
     const text = await run(client, query, name, String(values['role']));
     if (client.json) return printJson(text);
     if (given[0] === 'remove')
-      return print(values['keep-newest'] ? `removed the older tokens of ${name}` : `removed ${name}`);
+      return print(values['keep-newest'] ? `${name} now has only its newest token` : `removed ${name}`);
     const answer = JSON.parse(text) as MadeToken | TokenList;
     if ('tokens' in answer) for (const token of answer.tokens) print(lineOf(token));
     else print(answer.token ?? '');
