@@ -70,6 +70,10 @@ export function messageOf(error: unknown): string {
 
 export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
+/** Capitalizes a warning's summary, and keeps a number on the same line as its unit of time. */
+export const headline = (summary: string): string =>
+  capitalized(summary).replace(/(\d) (s|min|h) ago$/, '$1\u00a0$2 ago');
+
 /** Adds a capital letter and a full stop, which messages of the API do not have. */
 export function sentence(text: string): string {
   return `${capitalized(text)}${/[.?!]$/.test(text) ? '' : '.'}`;

@@ -5,7 +5,7 @@ import { hrefTo } from './address.js';
 import { cluster, contact, groups, polledCluster } from './cluster.js';
 import { timeOfDay } from './format.js';
 import { group } from './server.js';
-import { capitalized, sentence } from './task.js';
+import { capitalized, headline, sentence } from './task.js';
 
 export const TONES = { error: 'bad', warning: 'fair', notice: '' } as const;
 
@@ -24,7 +24,7 @@ export function WarningList({ warnings }: { readonly warnings: readonly Warning[
           <div>
             <p>
               <a class={warning.severity === 'error' ? 'error' : ''} href={hrefOf(warning)}>
-                {capitalized(warning.summary)}
+                {headline(warning.summary)}
               </a>{' '}
               {groups.value.length > 1 && warning.groups.length > 0 && (
                 <span class="tag">{named('group', warning.groups)}</span>

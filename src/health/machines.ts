@@ -30,9 +30,10 @@ export function failureOf(
   const count = failures === 1 ? 'its only failure' : `the last of ${failures} failures`;
   const isRecent = ageMs !== null && ageMs < RECENT_MS;
   const fix = isTimer ? 'deploy a fix; a timer that fails is tried again' : 'deploy a fix';
+  const when = ageMs === null ? '' : ageMs < 1000 ? ' just now' : ` ${timeOf(ageMs)} ago`;
   return {
     severity: isRecent ? 'warning' : 'notice',
-    summary: `failed on ${what}${ageMs === null ? '' : ` ${timeOf(ageMs)} ago`}`,
+    summary: `failed on ${what}${when}`,
     advice: [
       { text: `that was ${count}, in instance ${instanceId}` },
       ...(isRecent ? [{ text: `search the logs for machine-failed, and ${fix}` }] : []),

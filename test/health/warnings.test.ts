@@ -94,6 +94,8 @@ test('a failure of a machine needs attention for an hour, and is only mentioned 
     'warning: group main: machine holds failed on the expire timer 12 min ago',
     '  that was the last of 3 failures, in instance 4711',
   ]);
+  const [, newest] = machineLines({ failures: 1, lastFailure: { ...lastFailure, time: '2030-01-01T12:11:59.500Z' } });
+  assert.equal(newest, 'warning: group main: machine holds failed on the expire timer just now');
   const old = { instanceId: 5, time: '2030-01-01T09:00:00.000Z', type: null, isTimer: false };
   assert.deepEqual(machineLines({ failures: 1, lastFailure: old }), [
     WELL,

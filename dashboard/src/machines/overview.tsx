@@ -5,7 +5,7 @@ import { bytes, count } from '../format.js';
 import { Outdated } from '../list.js';
 import { usePolled } from '../polled.js';
 import { group } from '../server.js';
-import { capitalized } from '../task.js';
+import { headline } from '../task.js';
 import { Explanation, TONES } from '../warnings.js';
 import { EVERY_MS, type Machine, read } from './api.js';
 import { Browser } from './browser.js';
@@ -86,7 +86,7 @@ function Warnings({ name, withoutCode }: Pick<Machine, 'name' | 'withoutCode'>) 
         <li key={index}>
           <i class={`dot ${TONES[warning.severity]}`} />
           <div>
-            <p>{capitalized(warning.summary)}</p>
+            <p>{headline(warning.summary)}</p>
             <Explanation warning={warning} />
           </div>
         </li>
