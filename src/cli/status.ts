@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { NOWHERE } from '../base/no-address.js';
 import type { ClusterNode, GroupStatus, MemberView, NodeStatus, ReadyCheck } from '../engine/views.js';
 import {
   type ClusterReports,
@@ -48,7 +49,8 @@ returns immediately if this node cannot serve anyway.`,
     const node = await get<NodeStatus>(client, '/v1/node');
     const all = await clusterOf(client);
     const cluster = isOne ? onlyGroup(all, client.group) : all;
-    print(`node ${node.id} at ${node.url}, paxmesh ${node.version}, ${node.store.kind} store`);
+    const place = node.url === NOWHERE ? '' : ` at ${node.url}`;
+    print(`node ${node.id}${place}, paxmesh ${node.version}, ${node.store.kind} store`);
     const well = groups.length > 1 ? groups.filter((each) => isHealthy(each, cluster)) : [];
     const names = well.map(({ group }) => group).join(', ');
     if (well.length > 0)

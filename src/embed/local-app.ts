@@ -1,11 +1,11 @@
 // Saves where an app listens, so that its user's commands find it (cli/local-apps.ts), and the credentials of an app without tokens.
 import type { AddressInfo } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { NOWHERE } from '../base/no-address.js';
 import type { Config } from '../node/config/config.js';
 import { projectFolder } from '../node/config/find-store.js';
 import { type SavedFile, saveLocalNode } from '../node/local-node-file.js';
 import type { AppEndpoint } from './app-server.js';
-import { NOWHERE } from './options.js';
 
 interface Credentials {
   /** For commands. Only this process accepts it. */

@@ -14,7 +14,7 @@ export { quorumWarning, toleranceOf } from './quorum.js';
 export { type ClusterReports, groupsIn, newestStatus, onlyGroup, reportBy, reportsOn } from './reports.js';
 export { streamWarning } from './streams.js';
 export type { Warning } from './warning.js';
-export { named, timeOf } from './words.js';
+export { memberAddress, named, timeOf } from './words.js';
 
 const SEVERITIES: readonly Warning['severity'][] = ['error', 'warning', 'notice'];
 

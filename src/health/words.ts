@@ -1,3 +1,4 @@
+import { NOWHERE } from '../base/no-address.js';
 import { shellWord } from '../base/shell-word.js';
 
 const AND = new Intl.ListFormat('en-GB');
@@ -23,6 +24,13 @@ export function timeOf(ms: number): string {
   if (seconds < 120) return `${seconds} s`;
   if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
   return seconds < 2 * 86_400 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`;
+}
+
+/** Returns a member's address, or what its placeholder means. */
+export function memberAddress(url: string): string {
+  if (url === NOWHERE) return 'inside your app';
+  // A node of a pool has a placeholder until a process has run it.
+  return url.endsWith('.invalid') ? 'no address yet' : url;
 }
 
 /** Returns a `paxmesh` command for a group. */

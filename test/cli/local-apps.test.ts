@@ -60,3 +60,10 @@ test('a command that cannot choose or reach the app says what to type', async ()
   }
   assert.match((await paxmesh(['status'], { cwd })).stderr, /unauthenticated: .*PAXMESH_TOKEN/);
 });
+
+test('the status of a single server shows no placeholder as its address', async () => {
+  const cwd = newProject();
+  await start(cwd, { http: true });
+  const { stdout } = await paxmesh(['status', '--wait', '20s'], { cwd });
+  assert.match(stdout, /^node a, paxmesh .*\n {2}a +voter +up +inside your app/s);
+});
