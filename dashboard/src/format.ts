@@ -18,11 +18,10 @@ export function duration(ms: number): string {
 /** The same in whole seconds, for times that are shown while they pass. */
 export const age = (ms: number): string => (ms < 60_000 ? `${Math.round(ms / 1000)} s` : duration(ms));
 
+/** Counts in powers of 1024, like the command line. */
 export function bytes(value: number): string {
-  if (value < 1000) return `${value} B`;
-  if (value < 1_000_000) return `${(value / 1000).toFixed(1)} kB`;
-  if (value < 1_000_000_000) return `${(value / 1_000_000).toFixed(1)} MB`;
-  return `${(value / 1_000_000_000).toFixed(1)} GB`;
+  const power = [1, 2, 3].findLast((each) => value >= 1024 ** each);
+  return power === undefined ? `${value} B` : `${(value / 1024 ** power).toFixed(1)} ${' KMG'[power]}B`;
 }
 
 /** Ends a longer text with an ellipsis, and never inside a surrogate pair. */

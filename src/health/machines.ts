@@ -1,4 +1,4 @@
-// Warnings about the user's machines: failed commands and timers, overdue timers, and migrations.
+// Warnings about the user's machines: failed commands and timers, overdue timers, indexes and migrations.
 import type { GroupStatus, MachineActivity } from '../engine/views.js';
 import type { Warning } from './warning.js';
 import { counted, timeOf } from './words.js';
@@ -11,11 +11,13 @@ type Finding = Omit<Warning, 'subject' | 'groups'>;
 
 export function machineWarnings({ group, machineActivity }: GroupStatus, nowMs: number): readonly Warning[] {
   return Object.entries(machineActivity).flatMap(([name, activity]) =>
-    [failureOf(activity, nowMs), overdueOf(activity), migrationOf(activity)].flatMap((finding): Warning | [] => {
-      if (finding === null) return [];
-      const summary = `machine ${name} ${finding.summary}`;
-      return { ...finding, subject: { kind: 'machine', name }, groups: [group], summary };
-    }),
+    [failureOf(activity, nowMs), overdueOf(activity), indexesOf(activity), migrationOf(activity)].flatMap(
+      (finding): Warning | [] => {
+        if (finding === null) return [];
+        const summary = `machine ${name} ${finding.summary}`;
+        return { ...finding, subject: { kind: 'machine', name }, groups: [group], summary };
+      },
+    ),
   );
 }
 
@@ -49,6 +51,15 @@ function overdueOf({ overdueTimers, overdueMs }: MachineActivity): Finding | nul
     advice: [
       { text: 'timers wait without a quorum, on a full store, if no voter has their code, or if they are too many' },
     ],
+  };
+}
+
+function indexesOf({ failedIndexes }: MachineActivity): Finding | null {
+  if (failedIndexes === undefined) return null;
+  return {
+    severity: 'warning',
+    summary: `can't look anything up in an index of ${failedIndexes.join(' and ')}`,
+    advice: [{ text: 'search the logs for index-failed, and repair the entry that it names, or fix keyOf' }],
   };
 }
 

@@ -129,6 +129,8 @@ export interface AppIndexes {
   readonly isAwaited: boolean;
   /** Whether a command is among those that wait. */
   readonly holdsCommands: boolean;
+  /** The fields with an index whose `keyOf` has failed on a row. */
+  readonly failedFields: readonly string[];
   /** Does a few milliseconds of work, and returns false if there was none. Without memory, it builds no new index. */
   update(hasMemory: boolean): boolean;
 }

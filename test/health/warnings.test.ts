@@ -109,6 +109,11 @@ test('overdue timers need attention', () => {
   assert.equal(line, 'warning: group main: machine holds has 1 overdue timer, up to 61 s late');
 });
 
+test('an index that has failed needs attention', () => {
+  const [, line] = machineLines({ failedIndexes: ['users'] });
+  assert.equal(line, "warning: group main: machine holds can't look anything up in an index of users");
+});
+
 test('a migration that waits or runs is mentioned, and one that has failed needs attention', () => {
   const waiting = { kind: 'conversion', version: 2, node: null, failure: null } as const;
   const migrations = [

@@ -142,10 +142,10 @@ export class MachineHost implements Host {
     this.warn('late', 'late-call', `a callback ${problem}, which has no effect`);
   }
 
-  /** Logs a warning, once for each subject. */
-  warn(subject: string, name: string, detail: string): void {
-    if (this.#warned.has(subject) || this.#warned.size === WARNINGS_MAX) return;
-    this.#warned.add(subject);
+  /** Logs a warning. One with a subject is only logged once. */
+  warn(subject: string | null, name: string, detail: string): void {
+    if (subject !== null && (this.#warned.has(subject) || this.#warned.size === WARNINGS_MAX)) return;
+    if (subject !== null) this.#warned.add(subject);
     this.#pendingWarnings.push([name, detail]);
     if (!isAppRunning()) this.flushWarnings();
   }

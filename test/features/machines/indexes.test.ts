@@ -94,14 +94,22 @@ for (const [fault, email] of [
   ['hangs', 'endless'],
 ] as const) {
   test(`if keyOf ${fault} for a row, only the lookups in its index fail, and name the row until it is repaired`, async () => {
-    const { deploy, propose, read } = await threeNodes(appWith(byAge), { nodes: ['a'], machineHooks: { interrupter } });
+    const { activity, deploy, propose, read } = await threeNodes(appWith(byAge), {
+      nodes: ['a'],
+      machineHooks: { interrupter },
+    });
     await propose({ type: 'fill', count: 20 });
     await propose({ type: 'put', id: 7, email });
     await deploy([appWith(byEmail, byAge)]);
-    const failure = { code: 'machine-failed', message: /an index has failed on state.users.get\(7\)$/ };
+    const failure = {
+      code: 'machine-failed',
+      message: /an index has failed on state.users.get\(7\); repair that entry/,
+    };
     await assert.rejects(read({ type: 'email', email: userOf(3).email }), failure);
     assert.equal(await read({ type: 'age', age: 19 }), 19);
+    assert.deepEqual(activity()?.failedIndexes, ['users']);
     await propose({ type: 'put', id: 7, email: 'Ada' });
+    assert.equal(activity()?.failedIndexes, undefined);
     assert.equal(await read({ type: 'email', email: 'ada' }), 7);
     assert.equal(await read({ type: 'email', email: userOf(19).email }), 19);
   });

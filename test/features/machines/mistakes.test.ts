@@ -172,7 +172,7 @@ test('an index that fails on an existing entry only fails its lookups', async (t
   await turn();
   await assert.rejects(
     read(({ users }) => byTag.first(users, ['b'])),
-    { code: 'machine-failed', outcome: 'none', message: /an index has failed on state.users.get\("bob"\)$/ },
+    { code: 'machine-failed', outcome: 'none', message: /an index has failed on state.users.get\("bob"\); repair/ },
   );
   await apply(({ users }) => users.delete('bob'));
   assert.equal(await read(({ users }) => byTag.first(users, ['b'])?.[0]), 'ada');

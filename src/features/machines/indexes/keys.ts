@@ -53,6 +53,6 @@ export function placeOfField(field: string): string {
 }
 
 /** Returns the error for a `keyOf` that has failed on the row `name` of a field's table. */
-export function indexFailure(field: string, name: string, cause: unknown): IndexFailed {
-  return new IndexFailed(`an index has failed on ${placeOfField(field)}${stepTo(storedKeyOf(name))}`, cause);
+export function indexFailure(field: string, name: string, cause: unknown, advice = ''): IndexFailed {
+  return new IndexFailed(`an index has failed on ${placeOfField(field)}${stepTo(storedKeyOf(name))}${advice}`, cause);
 }

@@ -34,7 +34,7 @@ interface Host {
   readonly catalog: Catalog;
   readonly running: Rules | undefined;
   readonly interrupter: Interrupter;
-  warn(subject: string, name: string, detail: string): void;
+  warn(subject: string | null, name: string, detail: string): void;
 }
 
 interface Kept {
@@ -69,6 +69,10 @@ export class MachineIndexes implements AppIndexes {
 
   get holdsCommands(): boolean {
     return this.#hasWaitingCommand && this.isAwaited;
+  }
+
+  get failedFields(): readonly string[] {
+    return [...new Set(this.#kept.flatMap(({ field, index }) => (index.failure === null ? [] : field)))];
   }
 
   /** Called when a command has ended with `waitsForIndex`. */
@@ -199,9 +203,8 @@ export class MachineIndexes implements AppIndexes {
     }
     index.sortIn(results);
     if (failure === undefined || current === undefined) return;
-    const error = indexFailure(field, current.name, failure.cause);
+    const error = indexFailure(field, current.name, failure.cause, '; repair that entry, or fix keyOf');
     index.fail(current, error);
-    const advice = 'its lookups fail until you fix its function, or repair that entry with paxmesh machines put';
-    this.#host.warn(`keyOf ${field} ${current.name}`, 'index-failed', `${error.detail}; ${advice}`);
+    this.#host.warn(null, 'index-failed', error.detail);
   }
 }
