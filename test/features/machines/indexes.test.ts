@@ -115,6 +115,19 @@ for (const [fault, email] of [
   });
 }
 
+test('a new index that would exceed the memory by far is not built until there is room', async () => {
+  const options = { nodes: ['a'], stateBytesMax: { a: 1e9 } };
+  const { cluster, deploy, propose, read } = await threeNodes(appWith(), options);
+  for (let part = 0; part < 6; part++) await propose({ type: 'fill', count: 500 });
+  await cluster.result(cluster.group('a').checkpoints.take());
+  cluster.stateBytesMax.set('a', cluster.node('a').memory.stateBytes / 2);
+  await deploy([appWith(byAge)]);
+  await assert.rejects(read({ type: 'age', age: 5 }), /an index of state.users doesn't fit into memory/);
+  cluster.stateBytesMax.set('a', 1e9);
+  await deploy([appWith(byAge)]);
+  assert.equal(await read({ type: 'age', age: 5 }), 5);
+});
+
 test('an entry can take the place and the key of a deleted one', async () => {
   const { propose, read } = await threeNodes(appWith(byEmail, byAge), { nodes: ['a'] });
   for (const id of [1, 2]) await propose({ type: 'put', id, email: 'ada' });
