@@ -51,6 +51,9 @@ export class ReplicatedRedis {
   /** The replica gets all writes so far, and no later ones. */
   async detach(): Promise<void> {
     await this.untilReplicated();
+    // A replica rewrites its append-only file after its first sync, and a node refuses to write until that has ended.
+    while (/^aof_rewrite_(?:in_progress|scheduled):1/m.test(String(await this.replica.call('INFO', 'persistence'))))
+      await pause(20);
     await this.replica.call('REPLICAOF', 'NO', 'ONE');
     while (!String(await this.master.call('INFO', 'replication')).includes('connected_slaves:0')) await pause(20);
   }
