@@ -1,5 +1,5 @@
 // Shows and changes one key. The text follows the stored value until the user types, and a write names the version that the user has
-// seen, so it never replaces a change of somebody else.
+// seen, so it never replaces another writer's change.
 import { isPaxmeshError } from '@paxmesh/client/errors.js';
 import { useSignal } from '@preact/signals';
 import { mayWrite } from '../cluster.js';

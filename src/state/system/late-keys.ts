@@ -5,8 +5,8 @@
 //
 // 1. They only count toward their own budget, which is a constant. If they counted as state, they could cause a refusal, and with
 //    a budget from its memory, each node would forget other keys.
-// 2. A group only keeps them after a value has said so. In older logs, a key was used again after it had expired, and a replay must
-//    still apply both commands.
+// 2. A group only keeps them from the first value with the flag KEEPS_LATE_KEYS. In older logs, a key can be used again after
+//    it has expired, and a replay must still apply both commands.
 // 3. Apart from their age, what's known of them only changes at the end of an instance, because its proposer has judged the
 //    commands by the state before it.
 import type { Millis } from '../../core/ids.js';

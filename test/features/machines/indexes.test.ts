@@ -115,7 +115,7 @@ for (const [fault, email] of [
   });
 }
 
-test('a new index that would exceed the memory by far is not built until there is room', async () => {
+test('a new index that would exceed the memory by far is not built until it fits', async () => {
   const options = { nodes: ['a'], stateBytesMax: { a: 1e9 } };
   const { cluster, deploy, propose, read } = await threeNodes(appWith(), options);
   for (let part = 0; part < 6; part++) await propose({ type: 'fill', count: 500 });

@@ -47,7 +47,7 @@ export class ChangedEntries {
   /** How many of the changes in the overlays it has seen. */
   #changesSeen = 0;
   #sharedChangesSeen = 0;
-  /** The rest belongs to the command that has made the last lookup. */
+  /** This and the following members describe the command that made the last lookup. */
   #collection: Collection | undefined;
   #held: Held[] = [];
   #heldSeen = 0;
