@@ -5,6 +5,7 @@ import { defineIndex, defineMachine } from 'paxmesh';
 import { MachineIndexes } from '../../../src/features/machines/indexes/machine-indexes.js';
 import { interrupter } from '../../../src/features/machines/time-limit.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
+import { scripted } from './one-node.js';
 import { threeNodes } from './three-nodes.js';
 
 type User = { email: string; age: number };
@@ -126,6 +127,19 @@ test('a new index that would exceed the memory by far is not built until it fits
   cluster.stateBytesMax.set('a', 1e9);
   await deploy([appWith(byAge)]);
   assert.equal(await read({ type: 'age', age: 5 }), 5);
+});
+
+test('a lookup sees that its command has changed a shared object through another place', async (t) => {
+  const { apply } = await scripted(t, () => ({ ...initial(), newest: null }), { indexes: { users: [byAge] } });
+  await apply((state) => {
+    for (const id of [1, 2]) state.users.set(id, userOf(id));
+    state.newest = state.users.get(2);
+  });
+  const youngest = await apply(({ newest, users }) => {
+    newest.age = 0;
+    return byAge.first(users)?.[0];
+  });
+  assert.equal(youngest, 2);
 });
 
 test('an entry can take the place and the key of a deleted one', async () => {

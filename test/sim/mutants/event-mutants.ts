@@ -87,7 +87,6 @@ const IN_ROWS: readonly Mutant[] = [
 
 const IN_INDEXES: readonly Mutant[] = Object.entries({
   'a lookup misses a change in place': { 'lookups-see-changes-in-place': skip },
-  'a lookup misses a change of a shared object in its command': { 'lookups-see-shared-objects': skip },
   'a lookup sees a change of a rejected command': { 'lookups-forget-rejected-commands': instead('if (false)') },
   'an index misses a change of a shared object': { 'shared-objects-make-rows-stale': skip },
   'a watch misses a new entry in its range of an index': { 'ranges-wake-their-watches': always },
@@ -100,6 +99,13 @@ const IN_INDEXES: readonly Mutant[] = Object.entries({
     'test/features/machines/index-model.test.ts',
     'lookups and watches agree with a sorted scan through undo, checkpoints, repairs and deploys',
   ),
+);
+
+const IN_SHARED_OBJECTS: Mutant = scripted(
+  'a lookup misses a change of a shared object in its command',
+  { 'lookups-see-shared-objects': skip },
+  'test/features/machines/indexes.test.ts',
+  'a lookup sees that its command has changed a shared object through another place',
 );
 
 const IN_DEPLOYS: readonly Mutant[] = [
@@ -201,4 +207,10 @@ const IN_PROTOCOL_1: readonly Mutant[] = [
   ),
 ];
 
-export const EVENT_MUTANTS: readonly Mutant[] = [...IN_ROWS, ...IN_INDEXES, ...IN_DEPLOYS, ...IN_PROTOCOL_1];
+export const EVENT_MUTANTS: readonly Mutant[] = [
+  ...IN_ROWS,
+  ...IN_INDEXES,
+  IN_SHARED_OBJECTS,
+  ...IN_DEPLOYS,
+  ...IN_PROTOCOL_1,
+];
