@@ -8,7 +8,8 @@ import type { GroupStatus } from '../../../src/engine/views.js';
 import { Ledger, runConsumers, SHORT_RETENTION, throwUnlessOutage } from '../../cluster/ledger.js';
 import { eventually, pause } from '../../cluster/node-process.js';
 import { ValueHistory } from '../value-history.js';
-import { placeOrder, sumOrders, verifyOrders } from './orders.js';
+import { streamOf } from './order-machine.js';
+import { placeOrder, readOrders, sumOrders, verifyOrders, watchShipments } from './orders.js';
 
 /** A call that takes longer fails the run. */
 const TIMEOUT_MS = 180_000;
@@ -44,6 +45,7 @@ export class Clients {
   readonly #lockedCounts = new Set<number>();
   #followed = 0;
   #orders = 0;
+  #watchedShipments = 0;
   #visits = 0;
   #lastLock: Lock | null = null;
 
@@ -81,12 +83,13 @@ export class Clients {
     await this.#ledger.open(this.#bank);
   }
 
-  /** Runs the consumers and a follower of the machine. Only settles if one of them fails. */
+  /** Runs the consumers, a follower of a machine and a live query. Only settles if one of them fails. */
   async read(): Promise<void> {
     await Promise.all([
       runConsumers(this.#bank, this.#random, () => pause(100), { batchTimeoutMs: TIMEOUT_MS }),
       sumOrders(this.#bank),
       this.#follow(),
+      this.#watch(),
     ]);
   }
 
@@ -107,6 +110,7 @@ export class Clients {
       repeat(thinkMs, () => this.#command()),
       repeat(3 * thinkMs, () => this.#writeKey()),
       repeat(5 * thinkMs, () => this.#placeOrder()),
+      repeat(5 * thinkMs, () => this.#lookUpOrders()),
       repeat(5 * thinkMs, () => archive.read(this.#anyUrl)),
       repeat(15 * thinkMs, () => this.#visit()),
       repeat(15 * thinkMs, () => ledger.fill(bank, `${this.#anyUrl}/v1/groups/bank`)),
@@ -143,6 +147,7 @@ export class Clients {
     await this.#ledger.verify(this.#bank);
     await verifyOrders(this.#bank, this.#orders);
     await eventually('the follower has all commands', () => this.#followed === this.#acknowledged.commands);
+    await eventually('the live query has all shipments', () => this.#watchedShipments === this.#orders);
   }
 
   /** Returns the size of the values that the group `bank` has moved into pages. */
@@ -176,6 +181,19 @@ export class Clients {
     await this.#ledger.pace(this.#bank, ORDER_BYTES);
     await placeOrder(this.#bank, this.#orders + 1);
     this.#orders++;
+  }
+
+  async #lookUpOrders(): Promise<void> {
+    const acknowledged = this.#orders;
+    const { placed } = await readOrders(this.#bank, streamOf(this.#random.below(acknowledged + 1)));
+    assert.ok(placed >= acknowledged, `a query found ${placed} orders, but ${acknowledged} were acknowledged`);
+  }
+
+  async #watch(): Promise<void> {
+    for await (const shipped of watchShipments(this.#bank)) {
+      assert.ok(shipped >= this.#watchedShipments, 'a live query never goes back');
+      this.#watchedShipments = shipped;
+    }
   }
 
   async #follow(): Promise<void> {

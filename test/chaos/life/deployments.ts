@@ -1,8 +1,9 @@
 // The two deployments of the soak test. Each server has its own network namespace, and each node its own store.
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Random } from '../../../src/core/random.js';
 import type { MemberSeen } from '../../cluster/admin-requests.js';
 import { ProcessCluster } from '../../cluster/cluster.js';
 import { paxmesh } from '../../cluster/command.js';
@@ -32,6 +33,8 @@ export interface Deployment {
   readonly servers: readonly [NodeProcess, ...NodeProcess[]];
   /** The node that the veteran starts with. */
   readonly veteranNode: NodeId;
+  /** Returns the servers that run a node, which leaves out the spare process of a pool. */
+  holders(): Promise<readonly NodeProcess[]>;
   storeBytes(node: NodeId): Promise<number>;
   cutOff(server: NodeProcess): void;
   fill(node: NodeId): Promise<void>;
@@ -39,6 +42,8 @@ export interface Deployment {
   heal(): Promise<void>;
   /** Cuts the power of a node's disk, or kills its Redis, and starts it again. */
   crashStore(node: NodeId): Promise<void>;
+  /** Changes a byte of an old value behind a node's back, if its store is in files. */
+  decay(node: NodeId, random: Random): Promise<void>;
   /** Gives a node an empty store. */
   renew(node: NodeId): Promise<void>;
   /** Waits until all servers are ready and all nodes vote. */
@@ -78,6 +83,7 @@ export async function startWithFiles(ofVeteran: Settings): Promise<Deployment> {
     directory: cluster.directory,
     servers: [veteran, ...cluster.others(veteran)],
     veteranNode: 'a',
+    holders: async () => cluster.nodes,
     storeBytes: async (node) => volumes[node].usedBytes,
     cutOff: ({ id }) => isolate(network, id, NODES),
     fill: async (node) => volumes[node].fill(),
@@ -91,6 +97,12 @@ export async function startWithFiles(ofVeteran: Settings): Promise<Deployment> {
       await cluster.node(node).kill();
       volumes[node].restorePower();
       cluster.node(node).start();
+    },
+    async decay(node, random) {
+      // A running node can delete a segment at any time.
+      await cluster.node(node).freeze();
+      changeArchivedByte(storeOf(node), random);
+      cluster.node(node).thaw();
     },
     async renew(node) {
       await cluster.node(node).kill();
@@ -138,6 +150,7 @@ export async function startPool(ofVeteran: Settings): Promise<Deployment> {
     directory: pool.directory,
     servers,
     veteranNode,
+    holders: async () => (await holders()).map((holder) => holder ?? assert.fail('a node has no process')),
     storeBytes,
     cutOff: (server) => pool.cutOff(server),
     fill: async (node) => limit(node, String(await storeBytes(node))),
@@ -146,6 +159,7 @@ export async function startPool(ofVeteran: Settings): Promise<Deployment> {
       for (const node of NODES) await limit(node, MAXMEMORY);
     },
     crashStore: restart,
+    decay: async () => undefined,
     async renew(node) {
       await redisOf(node).kill();
       await redisOf(node).wipe();
@@ -165,6 +179,17 @@ export async function startPool(ofVeteran: Settings): Promise<Deployment> {
     },
     close: () => pool.close(),
   };
+}
+
+/** The values of the group `archive` are padded with x. Does nothing if the chosen segment has none. */
+function changeArchivedByte(store: string, random: Random): void {
+  const segments = readdirSync(store).filter((name) => name.endsWith('.segment'));
+  const file = openSync(join(store, segments[random.below(segments.length)] as string), 'r+');
+  const bytes = readFileSync(file);
+  const padding = 'x'.repeat(50);
+  const at = Math.max(bytes.indexOf(padding), bytes.lastIndexOf(padding, random.below(bytes.length + 1)));
+  if (at >= 0) writeSync(file, '#', at);
+  closeSync(file);
 }
 
 async function untilAllVote({ url }: NodeProcess): Promise<void> {

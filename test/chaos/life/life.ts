@@ -29,12 +29,12 @@ const ALARMS =
 
 export const life = scenario({
   summary: 'the two-hour soak test: keeps a cluster under load, and checks a server that is never restarted for leaks',
-  description: `The soak test of a cluster. Runs it nonstop while clients use the log, keys, locks, state machines with events and timers, streams
-whose old values are archived, and consumers with and without partitions. Servers are killed and cut off, stores crash, fill up and
-are lost, backups are restored into a second cluster, and deploys are rolled back. Each kind of incident happens at least once, and
-two servers have clocks that run 4% fast and slow. One server, the veteran, is never restarted, because a leak only shows in an old
-process. At the end, every acknowledged value is compared, and compared again after all servers were killed and upgraded. The figures
-and plots go to dist/life-*. Needs Linux, root, iproute2, faketime and gnuplot.`,
+  description: `The soak test of a cluster. Runs it nonstop while clients use the log, keys, locks, state machines with events, timers, indexes and
+live queries, streams whose old values are archived, and consumers with and without partitions. Servers are killed and cut off, stores
+crash, fill up and are lost, scrubs repair damaged files, backups are restored into a second cluster, and deploys are rolled back. Each
+kind of incident happens at least once, and two servers have clocks that run 4% fast and slow. One server, the veteran, is never
+restarted, because a leak only shows in an old process. At the end, every acknowledged value is compared, and compared again after all
+servers were killed and upgraded. The figures and plots go to dist/life-*. Needs Linux, root, iproute2, faketime and gnuplot.`,
   defaults: { seed: 1, minutes: 120, thinkMs: 100, pool: false },
   async run({ seed, minutes, thinkMs, pool }, run) {
     const obstacle = works('gnuplot')
@@ -85,6 +85,12 @@ class Life {
       await Promise.all(this.#otherNodes.map((node) => this.#deployment.crashStore(node)));
     },
     'empty store': () => this.#deployment.renew(this.#pick(this.#otherNodes)),
+    scrub: async () => {
+      await this.#deployment.decay(this.#pick(NODES), this.#random);
+      const report = await this.#scrub();
+      this.#run.count({ 'errors that a scrub repaired': report.split('repaired').length - 1 });
+      assert.doesNotMatch(await this.#scrub(), /repaired/, 'a scrub leaves no damage');
+    },
     'new master': async () => {
       const master = await masterAt(this.#veteran);
       const next = this.#pick(NODES.filter((node) => node !== master.node));
@@ -184,6 +190,14 @@ class Life {
     await Promise.all(victims.map((server) => server.kill()));
     await this.#outage();
     for (const server of victims) server.start();
+  }
+
+  /** Scrubs the store of each node, and returns the output. */
+  async #scrub(): Promise<string> {
+    const urls = urlsOf(await this.#deployment.holders());
+    const { status, stdout, stderr } = await paxmesh(['scrub', '--url', urls.join()]);
+    assert.equal(status, 0, stderr);
+    return stdout;
   }
 
   #command(...words: readonly string[]): Promise<Ran> {
