@@ -3,6 +3,7 @@ import { describeRange } from '../engine/ranges.js';
 import type { BackupHole } from '../state/snapshot/backup-format.js';
 
 const PROGRESS_MS = 200;
+const MEGABYTE = 1024 * 1024;
 
 export async function* counted(stream: AsyncIterable<Uint8Array>, progress: Progress): AsyncGenerator<Uint8Array> {
   for await (const piece of stream) {
@@ -32,7 +33,7 @@ export class Progress {
 }
 
 export function sizeOf(bytes: number): string {
-  return bytes < 1_000_000 ? `${bytes} bytes` : `${(bytes / 1_000_000).toFixed(1)} MB`;
+  return bytes < MEGABYTE ? `${bytes} bytes` : `${(bytes / MEGABYTE).toFixed(1)} MB`;
 }
 
 export function holeLine({ group, first, next }: BackupHole): string {
