@@ -16,7 +16,7 @@ export { quorumWarning, toleranceOf } from './quorum.js';
 export { type ClusterReports, groupsIn, newestStatus, onlyGroup, reportBy, reportsOn } from './reports.js';
 export { describeScrub, errorsOf } from './scrub.js';
 export { streamWarning } from './streams.js';
-export type { Warning } from './warning.js';
+export { fromMessage, type Warning } from './warning.js';
 export { counted, memberAddress, named, timeOf } from './words.js';
 
 const SEVERITIES: readonly Warning['severity'][] = ['error', 'warning', 'notice'];

@@ -317,6 +317,25 @@ describe('a client command', () => {
     assert.equal(stderr, 'paxmesh: store-unavailable: values remain (outcome: none)\n  group acme: no majority\n');
   });
 
+  test('prints each piece of advice on its own line if there are commands to copy', async () => {
+    status = 503;
+    const refusalOf = async (detail: string) => {
+      answer = JSON.stringify({ code: 'store-unavailable', detail, outcome: 'none' });
+      return (await paxmesh(['propose', '1'], { env })).stderr;
+    };
+    assert.equal(
+      await refusalOf('the store is full; "a; b" is the oldest stream; delete it: paxmesh streams delete NAME'),
+      `paxmesh: store-unavailable: the store is full (outcome: none)
+  "a; b" is the oldest stream
+  delete it: paxmesh streams delete NAME
+`,
+    );
+    assert.equal(
+      await refusalOf('the store is full; add space'),
+      'paxmesh: store-unavailable: the store is full; add space (outcome: none)\n',
+    );
+  });
+
   test('shows the progress of a long scrub', async () => {
     let finish = (): unknown => undefined;
     const url = await addressOf(
