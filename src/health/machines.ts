@@ -9,16 +9,32 @@ const RECENT_MS = 3_600_000;
 /** Its summary continues "machine NAME". */
 type Finding = Omit<Warning, 'subject' | 'groups'>;
 
-export function machineWarnings({ group, machineActivity }: GroupStatus, nowMs: number): readonly Warning[] {
-  return Object.entries(machineActivity).flatMap(([name, activity]) =>
-    [failureOf(activity, nowMs), overdueOf(activity), indexesOf(activity), migrationOf(activity)].flatMap(
+/** `newest` is the report that has applied most, and `reports` are those of all nodes on its group. */
+export function machineWarnings(
+  newest: GroupStatus,
+  reports: readonly GroupStatus[],
+  nowMs: number,
+): readonly Warning[] {
+  return Object.entries(newest.machineActivity).flatMap(([name, activity]) => {
+    const migration = activity.migration ?? unfinishedConversion(name, reports);
+    return [failureOf(activity, nowMs), overdueOf(activity), indexesOf(activity), migrationOf(migration)].flatMap(
       (finding): Warning | [] => {
         if (finding === null) return [];
         const summary = `machine ${name} ${finding.summary}`;
-        return { ...finding, subject: { kind: 'machine', name }, groups: [group], summary };
+        return { ...finding, subject: { kind: 'machine', name }, groups: [newest.group], summary };
       },
-    ),
-  );
+    );
+  });
+}
+
+/**
+ * Each node needs the former rules until its own checkpoint has the rows, so the report of any node counts. One that's behind can
+ * still name a runner or a failure, which are outdated.
+ */
+function unfinishedConversion(name: string, reports: readonly GroupStatus[]): MachineActivity['migration'] {
+  const migrations = reports.map(({ machineActivity }) => machineActivity[name]?.migration);
+  const conversion = migrations.find((migration) => migration?.kind === 'conversion');
+  return conversion ? { ...conversion, node: null, failure: null } : null;
 }
 
 export function failureOf(
@@ -63,9 +79,8 @@ function indexesOf({ failedIndexes }: MachineActivity): Finding | null {
   };
 }
 
-function migrationOf({ migration }: MachineActivity): Finding | null {
-  // A node of protocol 1 doesn't report this.
-  if (!migration) return null;
+function migrationOf(migration: MachineActivity['migration']): Finding | null {
+  if (migration === null) return null;
   const { kind, version, node, failure } = migration;
   const change = kind === 'migrate' ? `migrated to version ${version}` : 'converted to rows';
   if (failure !== null) {

@@ -17,10 +17,12 @@ function linesOf(nodes: readonly ClusterNode[], ofConsumers: readonly Warning[] 
 
 const allWith = (...reports: readonly GroupReport[]) => ['a', 'b', 'c'].map((id) => node(id, ...reports));
 
-function machineLines(activity: Partial<MachineActivity>): readonly string[] {
+function withMachine(activity: Partial<MachineActivity>, applied = 7): GroupReport {
   const idle = { timers: 9, overdueTimers: 0, overdueMs: 0, migration: null, failures: 0, lastFailure: null };
-  return linesOf(allWith(report({ machineActivity: { holds: { ...idle, ...activity } } })));
+  return report({ applied, machineActivity: { holds: { ...idle, ...activity } } });
 }
+
+const machineLines = (activity: Partial<MachineActivity>) => linesOf(allWith(withMachine(activity)));
 
 test('a healthy cluster has no warnings', () => {
   assert.deepEqual(machineLines({}), [WELL]);
@@ -187,6 +189,18 @@ test('a migration that waits or runs is mentioned, and one that has failed needs
       '  migrate has thrown Error: a bug',
     ],
   );
+});
+
+test('the rules must stay until the last node has converted the machine', () => {
+  const withLaggard = (kind: 'conversion' | 'migrate') => {
+    const laggard = withMachine({ migration: { kind, version: 1, node: 'b', failure: null } }, 5);
+    return linesOf([node('a', withMachine({})), node('b', withMachine({})), node('c', laggard)]);
+  };
+  assert.deepEqual(withLaggard('conversion'), [
+    WELL,
+    "notice: group main: machine holds is not converted to rows yet, so don't change its rules",
+  ]);
+  assert.deepEqual(withLaggard('migrate'), [WELL]);
 });
 
 test('consumers that fail, are trimmed or lag are named on all pages, and so is a group that cannot be read', async () => {
