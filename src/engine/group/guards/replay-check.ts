@@ -366,7 +366,7 @@ export class ReplayCheck {
     const advice = machines.every(isTyped)
       ? 'deploy this version of paxmesh with the former rules first, and edit them after the upgrade, which needs no new version'
       : 'deploy the former code again, and make the change as a new version';
-    return `no data is lost, so ${advice} (if the code is unchanged, it is not deterministic; see PAXMESH_ALLOW_CHANGED_REPLAY, or allowChangedReplay in an app)`;
+    return `no data is lost, so ${advice}; if the code is unchanged, it is not deterministic, so see PAXMESH_ALLOW_CHANGED_REPLAY, or allowChangedReplay in an app`;
   }
 }
 
