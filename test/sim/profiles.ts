@@ -527,6 +527,22 @@ const WITHOUT_EVENTS = {
     masterEveryMs: random.below(3) === 0 ? 2000 : 0,
     movesEveryMs: random.below(3) === 0 ? 4000 : 0,
   }),
+  // Nodes drop their pending input in the middle of a flush. With one node, or with a dead one, every vote is needed.
+  suspended: (swarm, random) => {
+    const nodes = random.below(2) === 0 ? 1 : 3;
+    return {
+      ...quiet(swarm),
+      ...(random.below(2) === 0 ? stateClients(random) : {}),
+      nodes,
+      permanentFault: nodes > 1 && random.below(2) === 0 ? 'dead-node' : 'none',
+      heals: true,
+      durationMs: random.between(3000, 9000),
+      leaseMs: 1000,
+      saveMs: random.between(5, 20),
+      crashEveryMs: random.below(4) === 0 ? swarm.crashEveryMs : 0,
+      suspendEveryMs: random.between(1000, 4000),
+    };
+  },
 } satisfies Record<string, Draw>;
 
 /** Adds machines with events and timers to a run of one of these profiles. */

@@ -7,6 +7,7 @@ import type { Value } from '../../../src/core/value.js';
 import type { GroupApi } from '../../../src/engine/api.js';
 import type { Group } from '../../../src/engine/group/group.js';
 import type { LoopGroup } from '../../../src/engine/loop/event-loop.js';
+import { PAUSE_MS_MAX } from '../../../src/engine/loop/event-loop.js';
 import type { PaxosNode } from '../../../src/engine/paxos-node/node.js';
 import type { PeerAddress } from '../../../src/engine/ports.js';
 import { LIMIT_MS } from '../../../src/features/machines/time-limit.js';
@@ -244,6 +245,14 @@ export class SimNode {
     if (this.process === null) return;
     this.process.pausedUntil = Math.max(this.process.pausedUntil, this.#time.now + ms);
     this.#hooks.log(this.id, `is paused for ${ms.toFixed(0)} ms`);
+  }
+
+  /** The monotonic clock stops while a computer is suspended, so only the wall clock shows it. */
+  suspend(): void {
+    if (this.process === null) return;
+    const { clock } = this.process;
+    clock.setDate(clock.wallMs() + 2 * PAUSE_MS_MAX);
+    this.#hooks.log(this.id, 'was suspended');
   }
 
   set clockSpeed(speed: number) {
