@@ -354,7 +354,7 @@ test('a full server that has only the newest part of the log does not advise a s
   await cluster.run(3000);
   const warnings = cluster.group('c').status().store.warnings.join();
   assert.match(warnings, /the store is full/);
-  assert.doesNotMatch(warnings, /keepBytes/);
+  assert.doesNotMatch(warnings, /retention/);
 });
 
 test('a node trims its log although the disk refuses every record until then', async (t) => {

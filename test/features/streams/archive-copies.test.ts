@@ -85,6 +85,14 @@ async function recover(cluster: VirtualCluster, node: NodeId): Promise<void> {
   await cluster.until('it is ready', () => isReady(cluster, node));
 }
 
+/** The check before a trim would restore missing values too, but later, and it reports the page as wrong. */
+function assertNoCorrection({ events }: VirtualCluster): void {
+  assert.deepEqual(
+    events.filter(({ name }) => name === 'page-differs'),
+    [],
+  );
+}
+
 async function isStoredOnC(cluster: VirtualCluster, instance: number): Promise<boolean> {
   cluster.kill('c');
   const store = cluster.storeOf('c');
@@ -101,6 +109,7 @@ test('a recovery from a node that has installed a checkpoint, but lacks the new 
   await addGarbage(cluster, 300, 10_000, 'c');
   assert.ok(cluster.logBytes('c') < 3_000_000);
   assert.deepEqual(await load(cluster, 'c', 's'), lines);
+  assertNoCorrection(cluster);
 });
 
 test('such a recovery also keeps the last value that the node had applied, which its store only has as a vote', async () => {
@@ -159,6 +168,7 @@ test('a node fills the holes that the master has recorded for lost pages', async
   cluster.isLost = () => false;
   await cluster.run(35_000);
   assert.deepEqual(await follow(cluster, 'a'), lines);
+  assertNoCorrection(cluster);
 });
 
 test('a node gives up the originals when it has copied the pages', async () => {
