@@ -41,7 +41,7 @@ export class Operator {
   readonly filled = new Set<string>();
   /** Whether any disk has ever been in `filled`. */
   hasFilledDisk = false;
-  readonly #fillers: NodeJS.Timeout[] = [];
+  readonly #fillers = new Map<string, NodeJS.Timeout>();
 
   constructor(scene: Scene) {
     this.scene = scene;
@@ -165,10 +165,11 @@ export class Operator {
   async loseDisk(id: string): Promise<void> {
     await this.crash(id);
     this.tell(`${id} gets an empty disk`);
+    clearInterval(this.#fillers.get(id));
     this.scene.simulation.nodes.replaceDisk(this.scene.cluster.node(id));
   }
 
-  /** Another program takes nearly all space until `freeDisks`, including what the node frees. */
+  /** Another program takes nearly all space until `freeDisks` or `loseDisk`, including what the node frees. */
   fillDisk(id: string): void {
     const leftBytes = this.scene.random.below(TIGHT_BYTES);
     this.tell(`another program only leaves ${leftBytes} bytes on the disk of ${id}`);
@@ -180,7 +181,8 @@ export class Operator {
       const { free } = await disk.space();
       disk.foreignBytes += Math.max(0, free - leftBytes);
     };
-    this.#fillers.push(setInterval(fill, AGAIN_MS));
+    clearInterval(this.#fillers.get(id));
+    this.#fillers.set(id, setInterval(fill, AGAIN_MS));
   }
 
   diskOf(id: string) {
@@ -219,7 +221,7 @@ export class Operator {
   }
 
   freeDisks(): void {
-    for (const filler of this.#fillers.splice(0)) clearInterval(filler);
+    for (const filler of this.#fillers.values()) clearInterval(filler);
     for (const { id } of this.scene.cluster.nodes) this.diskOf(id).foreignBytes = 0;
   }
 }
