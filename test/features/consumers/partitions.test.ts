@@ -79,10 +79,12 @@ test('a consumer from now gets what its client appends right after the call, eve
     const name = `now-${isDelayed}`;
     await appendEach(`${name}/a`, [100]);
     const refusesUntil = world.now + (isDelayed ? 40_000 : 0);
-    const refusing: typeof fetch = (url, init) =>
-      init?.method === 'PUT' && world.now < refusesUntil
-        ? Promise.reject(new TypeError('fetch failed'))
-        : fetch(url, init);
+    const refusing: typeof fetch = async (url, init) => {
+      if (init?.method === 'PUT' && world.now < refusesUntil) throw new TypeError('fetch failed');
+      // An append could overtake the request that finds out what "now" is.
+      if (init?.method === 'GET' && world.now < refusesUntil) await pause(1000);
+      return fetch(url, init);
+    };
     const client = new Paxmesh({ urls: site.cluster.urls, fetch: refusing });
     const options = { streamPrefix: `${name}/`, from: 'now', partitions: 2 } as const;
     const running = client.consume<number>(name, options, (values, transaction) => {
