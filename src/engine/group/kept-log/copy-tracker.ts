@@ -293,7 +293,8 @@ export class CopyTracker {
     if (isComplete && !hasMajority)
       return [{ name, ok: false, code: 'no-quorum', detail: 'too few voters have reported which values they have' }];
     const hasSpace = capacity.fitsWithoutShortage(missingBytes);
-    const lack = `this node lacks about ${Math.max(1, Math.ceil(missingBytes / MEGABYTE))} MB of older values`;
+    const amount = missingBytes < MEGABYTE ? 'a few' : `about ${Math.ceil(missingBytes / MEGABYTE)} MB of`;
+    const lack = `this node lacks ${amount} older values`;
     const copying = hasTheirs ? 'which no member has reported' : this.#describeCopying(members);
     const detail = `${lack}, ${hasSpace ? copying : `and has no space for them; ${this.#spaceAdvice}`}`;
     return [{ name, ok: hasTheirs || role === 'observer', code: 'catching-up', detail }];
