@@ -40,6 +40,13 @@ export function retentionAdvice(state: ReplicatedState, context: AdviceContext):
     const afterwards = state.firstOfConsumers < limit ? '' : `; then ${lead}: ${shorten}`;
     return `release the log (${sizes}): ${consumerAdvice(state, context)}${afterwards}`;
   }
+  const deadBytes = deadPageBytes(state, Math.max(first, limit));
+  if (2 * deadBytes > marks.bytesFrom(first, 'diskBytes')) {
+    const delay = `${sizeOf(deadBytes)} of deleted events are only freed after up to ${sizeOf(keepBytes)} more of log`;
+    return keepBytes < retention.keepBytes
+      ? `${lead}: ${shorten}; then wait, because ${delay}`
+      : `wait (${sizes}), because ${delay}`;
+  }
   const filling = fillingStream(state, first);
   const isHeld = !canShorten && state.firstOfStreams() < limit;
   const stream = filling ?? (isHeld ? state.features.oldestValue(STREAM)?.name : undefined);
@@ -63,6 +70,14 @@ export function retentionAdvice(state: ReplicatedState, context: AdviceContext):
     `delete streams (or with --before N, only their events below revision N): ${remove}${canShorten ? ` && ${shorten}` : ''}`,
     ...(keepBytes < limitedBytes + movedBytes ? ofAllStreams : []),
   ].join('; ');
+}
+
+/**
+ * Returns a lower bound for the deleted values in the pages from `first` on. Pages don't count for `keepBytes`, so even the shortest
+ * retention keeps those that were written after the newest values, and deleting more streams wouldn't free them either.
+ */
+function deadPageBytes({ features, metadata }: ReplicatedState, first: InstanceId): number {
+  return metadata.marks.bytesFrom(first, 'pageBytes') - (features.archive?.liveBytes ?? 0);
 }
 
 function consumerAdvice({ features }: ReplicatedState, { group, isOwn }: AdviceContext): string {

@@ -178,6 +178,35 @@ test('a store that is full of live values moves nothing, names a stream in its o
   await writeKeys(cluster, 5);
 });
 
+test('a store with deleted values in its newest pages says when they are freed, and blames no other stream', async () => {
+  const cluster = await small({ keepBytes: 2 * MEGABYTE, trimming: 'paused' }, ['a']);
+  const lines = await append(cluster, 'kept', 3);
+  await append(cluster, 'gone', 160, 50_000);
+  await writeKeys(cluster, 12);
+  await send(cluster, 'log', {});
+  await retain(cluster, { trimming: 'running' });
+  await cluster.run(20_000);
+  await remove(cluster, 'gone');
+  const othersBytes = 0.87 * TOTAL - cluster.logBytes('a');
+  cluster.setSpace('a', {
+    total: TOTAL,
+    get free() {
+      return TOTAL - othersBytes - cluster.logBytes('a');
+    },
+  });
+  const warnings = async () => {
+    await cluster.run(5000);
+    return cluster.group('a').status().store.warnings.join();
+  };
+  const delay = 'because 8 MB of deleted events are only freed after up to 1 MB more of log';
+  assert.match(await warnings(), new RegExp(`: paxmesh retention --keep-bytes \\d+; then wait, ${delay}$`));
+  await retain(cluster, { keepBytes: MEGABYTE });
+  assert.match(await warnings(), new RegExp(`add space, or wait \\(group main keeps \\d+ MB\\), ${delay}$`));
+  await writeKeys(cluster, 1.1);
+  assert.doesNotMatch(await warnings(), /full/);
+  assert.deepEqual(await load(cluster, 'a', 'kept'), lines);
+});
+
 test('the streams of a small group are not blamed when another group has filled the store', async () => {
   const cluster = await small({}, ['a'], ['main', 'large']);
   await append(cluster, 'innocent', 20, 50_000);
