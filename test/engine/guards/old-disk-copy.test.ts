@@ -8,6 +8,7 @@ import { OPENINGS_KEPT, PEERS_VARIABLE } from '../../../src/engine/group/guards/
 import type { Position } from '../../../src/engine/messages.js';
 import { jsonDraft } from '../../../src/state/state-machine.js';
 import { SegmentStore } from '../../../src/store/segments/segment-store.js';
+import { CommitDisk } from '../../sim/node/disk.js';
 import { VirtualCluster } from '../../virtual-cluster/cluster.js';
 
 async function write(cluster: VirtualCluster, node: string, count: number): Promise<void> {
@@ -76,6 +77,33 @@ test('a master that is still writing reports what it has stored so far', async (
   const { lastChosen = -1, storedThrough = -1 } = reports.at(-1) ?? {};
   assert.ok(lastChosen > stored);
   assert.ok(storedThrough >= stored - 1 && storedThrough <= stored, `${storedThrough} is not near ${stored}`);
+});
+
+test('a node whose store has failed still reports what it had stored, unless another process has taken that store', async () => {
+  const cluster = await VirtualCluster.start();
+  const { master, others } = cluster;
+  const [failed = '', fenced = ''] = others;
+  const lastReportOf = async (node: string) => {
+    cluster.sent.length = 0;
+    await cluster.run(1500);
+    const reports = cluster.sent.flatMap(({ from, message }) =>
+      from === node && message.type === 'progress' ? message : [],
+    );
+    return reports.at(-1)?.storedThrough;
+  };
+  await write(cluster, master, 5);
+  const stored = cluster.group(master).log.lastChosen;
+  const resume = await cluster.stopStore(failed);
+  assert.ok(((await lastReportOf(failed)) ?? -1) >= stored - 1);
+  resume();
+  await cluster.until('its store is back', () => problems(cluster, failed) === '');
+
+  // These values make a report due.
+  await write(cluster, master, 5);
+  await new SegmentStore(new CommitDisk(cluster.medium(fenced))).open();
+  await write(cluster, master, 1);
+  await cluster.until('it has noticed', () => cluster.node(fenced).fenced !== null);
+  assert.equal(await lastReportOf(fenced), -1);
 });
 
 test('a proposer with a copy from before its promise does not vote, although it had no time to report its progress', async () => {

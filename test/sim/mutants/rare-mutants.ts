@@ -548,6 +548,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a master with a copy from its current term does not vote',
   ),
   scripted(
+    'a fenced node reports on the store that it has lost',
+    { 'fenced-nodes-have-no-position': skip },
+    'test/engine/guards/old-disk-copy.test.ts',
+    'a node whose store has failed still reports what it had stored, unless another process has taken that store',
+  ),
+  scripted(
     'a busy node reports nothing as stored',
     { 'flushes-advance-positions': skip },
     'test/engine/guards/old-disk-copy.test.ts',

@@ -205,6 +205,11 @@ export class PeerPositions {
     this.#flushedThrough = through;
   }
 
+  /** Called when another process has taken the store. It may delete the group, so this one no longer knows what's on disk. */
+  fenced(): void {
+    this.#flushedThrough = -1;
+  }
+
   /** See Progress. A proposer can close an instance with the votes of others, before its own is on disk. */
   get storedThrough(): InstanceId {
     const { replica, isWriting } = this.#group.loop;
