@@ -488,6 +488,18 @@ export class VirtualCluster {
     }
   }
 
+  /** Delivers a last message, and replaces its link before the receiver's next turn, as can happen after a pause. */
+  reconnectAfter(message: PeerMessage, from: NodeId, to: NodeId): void {
+    const [sender, receiver] = [from, to].map((id) => this.#running.get(id)?.transport);
+    if (sender === undefined || receiver === undefined) throw new Error(`${from} or ${to} does not run`);
+    receiver.deliver(sender.self, [{ group: GROUP, message }], receiver.linkTo(from) ?? {});
+    receiver.down(sender.self);
+    sender.down(receiver.self);
+    const link = {};
+    receiver.up(sender, link);
+    sender.up(receiver, link);
+  }
+
   async run(ms: number): Promise<void> {
     await this.time.run(this.time.now + ms, () => true);
     this.#check();
@@ -640,6 +652,10 @@ class ClusterTransport implements Transport {
 
   async close(): Promise<void> {
     this.#links.clear();
+  }
+
+  linkTo(peer: NodeId): object | undefined {
+    return this.#links.get(peer);
   }
 
   up({ self, capabilities }: ClusterTransport, link: object): void {

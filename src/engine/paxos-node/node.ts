@@ -355,6 +355,7 @@ export class PaxosNode implements NodeApi {
   }
 
   #connected(peer: PeerHello, capabilities: PeerCapabilities): void {
+    this.loop.connected(peer.id);
     this.#links.connected(peer, capabilities);
     this.calls.tunnels.connected(peer.id);
     for (const group of this.#localGroups.byId.values()) group.connected(peer, capabilities);

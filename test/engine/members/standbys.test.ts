@@ -146,6 +146,15 @@ test('a server that stops is replaced even if the others have missed its first a
   assert.equal(await cluster.result(left), true);
 });
 
+test('a voter that has restarted keeps its vote, although the master had not read that its former process was stopping', async () => {
+  const cluster = await start('a', 'b', 'c');
+  await cluster.join('d', true);
+  await untilRoles(cluster, 'b', 'a voter, b voter, c voter, d standby');
+  cluster.reconnectAfter({ type: 'stopping', isDrained: false }, cluster.others[0] ?? '', cluster.master);
+  await cluster.run(2 * GONE_MS);
+  assert.equal(rolesAt(cluster, cluster.master), 'a voter, b voter, c voter, d standby');
+});
+
 test('a server that stops does not wait for one that was told to stop, too', async () => {
   const cluster = await start('a', 'b', 'c');
   await cluster.join('d', true);

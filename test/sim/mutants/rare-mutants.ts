@@ -548,6 +548,12 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'a master with a copy from its current term does not vote',
   ),
   scripted(
+    'a message of a former process is delivered after its successor has connected',
+    { 'new-links-drop-old-input': instead('true') },
+    'test/engine/members/standbys.test.ts',
+    'a voter that has restarted keeps its vote, although the master had not read that its former process was stopping',
+  ),
+  scripted(
     'a fenced node reports on the store that it has lost',
     { 'fenced-nodes-have-no-position': skip },
     'test/engine/guards/old-disk-copy.test.ts',
