@@ -91,7 +91,13 @@ interface Stopped {
   readonly digests: readonly MachineDigest[];
 }
 
-/** Replaces any of the three variables with a value that matches no instance. */
+/**
+ * Says that a later build than 260645b4 has used this store in protocol 1. Such a build appends events a little later, so waiting
+ * events are no longer a sign of edited rules. The records say the same, but a full disk skips them.
+ */
+const UPGRADED_VARIABLE = 'upgraded';
+
+/** A value for any of these variables that matches no instance. */
 const NO_RECORD = { version: -1, instance: -1 };
 
 /**
@@ -121,8 +127,8 @@ export class ReplayCheck {
   #stopped: Stopped | null = null;
   #difference: Difference | null = null;
   #isReplaying = false;
-  /** Whether a build with records has run a machine from this store. */
-  #hasRecords = false;
+  /** Whether a build with records had used this store before this process. */
+  #wasUpgraded = false;
   /** A difference that a peer's state can repair, until the replay has ended. */
   #repairable: Difference | null = null;
   /** The machines that have run a command since the state was restored. */
@@ -145,7 +151,7 @@ export class ReplayCheck {
     const { replicated, tracker } = this.#group;
     this.#answers.continueFrom(base?.answers ?? {});
     this.#isReplaying = true;
-    this.#hasRecords = KINDS.some((kind) => variables.has(kind));
+    this.#wasUpgraded = [...KINDS, UPGRADED_VARIABLE].some((name) => variables.has(name));
     this.#stopped = variableIn(variables, STOPPED_VARIABLE);
     this.#difference = variableIn(variables, DIFFERENCE_VARIABLE);
     for (const kind of KINDS) {
@@ -167,7 +173,7 @@ export class ReplayCheck {
     if (!this.#isReplaying || evidence === undefined || this.#wasOverruled(replicated.applied)) return null;
     const isUpgraded = (id: NodeId) => id !== tracker.self && (reports.versionOn(id, PAXMESH) ?? 0) >= WITH_ROWS;
     const changed = evidence
-      .changed(!this.#hasRecords && !tracker.newest.members.some(({ id }) => isUpgraded(id)))
+      .changed(!this.#wasUpgraded && !tracker.newest.members.some(({ id }) => isUpgraded(id)))
       .filter((name) => replicated.usedVersion(name) !== 0);
     const refused = changed.length === 0 ? [] : this.#refusedOf(replicated.applied, changed);
     return refused.length === 0 ? null : `${describeChange(refused)}; ${this.#adviceFor(refused)}`;
@@ -285,6 +291,8 @@ export class ReplayCheck {
   save(checksum: number, moment: 'start' | 'stop'): Promise<unknown> | null {
     const { loop, replicated } = this.#group;
     if (moment === 'stop') this.#outdated.add('digests');
+    else if (!this.#wasUpgraded && replicated.protocol < WITH_ROWS && replicated.features.apps?.code.size)
+      loop.writeVariable(UPGRADED_VARIABLE, NO_RECORD, false);
     if (!loop.hasClosed(replicated.applied) || !replicated.canCapture) return null;
     const written = this.#newRecords(KINDS, checksum).map(([name, fields]) => {
       const record = moment === 'stop' && name === 'digests' ? { ...fields, isStop: true } : fields;
