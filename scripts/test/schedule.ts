@@ -1,8 +1,8 @@
-// Decides which test files share a process, and when each process starts, from the times of their last run.
+// Decides which test files share a process, and when each process starts, from their recorded times.
 import { availableParallelism, cpus } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { TestFile } from './files.js';
-import type { Time } from './times.js';
+import type { Time, Times } from './times.js';
 
 /** Assumed for a file that hasn't run yet. */
 const NEW_SHORT: Time = { seconds: 1, cpuSeconds: 0.5 };
@@ -10,6 +10,9 @@ const NEW_LONG: Time = { seconds: 60, cpuSeconds: 30 };
 /** The measured time leaves out the browser's renderers, because they aren't children of the test's process. */
 const BROWSER_CORES = 0.5;
 /** Each process needs seconds to load the product and to optimize it, but tests often wait, and others can use that time. */
+const SHORT_PROCESSES = availableParallelism() + 2;
+/** Slow files share a process for about this long. */
+const LONG_BATCH_SECONDS = 90;
 const PROCESSES_MAX = availableParallelism() + 4;
 /** Beyond one process for each core, a long file only starts after this many cores were idle for this time. */
 const IDLE_CORES_MIN = 0.4;
@@ -22,18 +25,18 @@ export interface Batch extends Time {
 }
 
 /** Returns the batches, the longest first, so that no long one is left for the end. */
-export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string, Time>): Batch[] {
+export function batchesOf(files: readonly TestFile[], times: Times): Batch[] {
   const timeOf = ({ name, isLong, needs }: TestFile): Time => {
     const { seconds, cpuSeconds } = times.get(name) ?? (isLong ? NEW_LONG : NEW_SHORT);
     return { seconds, cpuSeconds: cpuSeconds + (needs.includes('chromium') ? BROWSER_CORES * seconds : 0) };
   };
   const sumOf = (group: readonly TestFile[], unit: keyof Time) =>
     group.reduce((sum, file) => sum + timeOf(file)[unit], 0);
-  const shared = files.filter(({ isAlone, isLong }) => !isAlone && !isLong);
-  const secondsEach = sumOf(shared, 'seconds') / PROCESSES_MAX;
+  const short = files.filter(({ isAlone, isLong }) => !isAlone && !isLong);
+  const long = files.filter(({ isAlone, isLong }) => !isAlone && isLong);
 
   /** Keeps neighbors together, because they run the same code. */
-  const divide = (group: readonly TestFile[]): TestFile[][] => {
+  const divide = (group: readonly TestFile[], secondsEach: number): TestFile[][] => {
     const seconds = sumOf(group, 'seconds');
     const parts = Array.from({ length: Math.max(1, Math.round(seconds / secondsEach) || 0) }, (): TestFile[] => []);
     let before = 0;
@@ -44,10 +47,15 @@ export function batchesOf(files: readonly TestFile[], times: ReadonlyMap<string,
     return parts.filter((part) => part.length > 0);
   };
   return [
-    ...files.filter((file) => !shared.includes(file)).map((file) => [file]),
+    ...files.filter(({ isAlone }) => isAlone).map((file) => [file]),
     // The simulated world replaces timers, and can't do that where a test has replaced them before.
-    ...divide(shared.filter(({ isSimulated }) => isSimulated)),
-    ...divide(shared.filter(({ isSimulated }) => !isSimulated)),
+    ...[true, false].flatMap((isSimulated) => {
+      const isOfKind = (file: TestFile) => file.isSimulated === isSimulated;
+      return [
+        ...divide(short.filter(isOfKind), sumOf(short, 'seconds') / SHORT_PROCESSES),
+        ...divide(long.filter(isOfKind), LONG_BATCH_SECONDS),
+      ];
+    }),
   ]
     .map((group) => ({
       names: group.map(({ name }) => name),
