@@ -8,6 +8,7 @@ import type { TraceEvent } from '../../src/engine/ports.js';
 import { HEARTBEAT_MS, RECONNECT_MS, SILENCE_MS_MAX } from '../../src/net/limits.js';
 import type { MeshOptions } from '../../src/net/mesh.js';
 import { ask } from '../../src/testing/conformance/transport.js';
+import { block } from '../block.js';
 import { freePort } from '../free-port.js';
 import { until } from '../until.js';
 import { FRAME_BYTES_MAX, MeshNode, RawPeer } from './mesh-world.js';
@@ -389,8 +390,7 @@ describe('the mesh', () => {
     introduce(a, b);
     await linked(a, b);
     await sleep(2 * HEARTBEAT_MS);
-    const end = performance.now() + SILENCE_MS_MAX + 2 * HEARTBEAT_MS;
-    while (performance.now() < end);
+    block(SILENCE_MS_MAX + 2 * HEARTBEAT_MS);
     await sleep(2 * HEARTBEAT_MS);
     assert.deepEqual([...a.heard.events, ...b.heard.events], ['connected b', 'connected a']);
   });

@@ -237,7 +237,11 @@ export class VirtualCluster {
 
   /** Returns the size of this node's segments. */
   logBytes(id: NodeId): number {
-    return [...this.#disk(id).files].reduce((sum, [path, { size }]) => sum + (path.endsWith('.segment') ? size : 0), 0);
+    let bytes = 0;
+    this.#disk(id).files.forEach(({ size }, path) => {
+      if (path.endsWith('.segment')) bytes += size;
+    });
+    return bytes;
   }
 
   /** Returns whether any file of this node has this text. */

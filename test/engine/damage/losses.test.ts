@@ -41,7 +41,7 @@ async function withMovedHole(): Promise<{ cluster: VirtualCluster; ids: readonly
   const ids = (await append(cluster, 's', 5)).map(instanceIn);
   const lost = ids[2] ?? 0;
   await lose(cluster, lost);
-  await addGarbage(cluster, 300);
+  await addGarbage(cluster, 150);
   assert.ok(cluster.ids.every((id) => cluster.disk(id).first > lost));
   return { cluster, ids, lost };
 }

@@ -1,0 +1,4 @@
+// only in test:all
+import { testLikeObjects } from './like-objects.js';
+
+testLikeObjects(2000);
