@@ -1,3 +1,4 @@
+// only in test:all
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';

@@ -1,4 +1,5 @@
 // Commands without an address find the app that runs in their folder.
+// only in test:all
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';

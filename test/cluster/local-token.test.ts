@@ -1,4 +1,5 @@
 // `paxmesh serve` without tokens only answers its own user.
+// only in test:all
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { statSync } from 'node:fs';

@@ -1,4 +1,5 @@
 // Nodes of a user without a home, as in a container with --user.
+// only in test:all
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test } from 'node:test';

@@ -1,4 +1,5 @@
 // Groups without a `keepBytes` of their own share half of the store. Its free space follows the size of its files.
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { jsonDraft } from '../../../src/state/state-machine.js';

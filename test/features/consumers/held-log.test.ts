@@ -1,4 +1,5 @@
 // A consumer of plain values holds the log from its oldest unhandled value.
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { heldLogWarning } from '../../../src/health/space.js';

@@ -1,4 +1,5 @@
 // Mistakes in a machine's code cost one request, and say what to do.
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';

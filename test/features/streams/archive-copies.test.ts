@@ -1,4 +1,5 @@
 // A node that had every value of a stream still has it after a move, whatever happens before it gets the pages.
+// only in test:all
 import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
@@ -52,7 +53,7 @@ async function installedWithoutPages(idleMs = 1500) {
 
 /** The others move these values while `c` is down. It then installs their checkpoint, but gets no entries. */
 async function moveAndInstall(cluster: VirtualCluster, lines: readonly string[]): Promise<void> {
-  await addGarbage(cluster, 300);
+  await addGarbage(cluster, 150);
   assert.ok(cluster.disk('a').first > instanceIn(lines.at(-1)));
   for (const id of ['a', 'b']) await cluster.result(cluster.group(id).checkpoints.take());
   cluster.isLost = hasEntries;
@@ -162,7 +163,7 @@ test('a node fills the holes that the master has recorded for lost pages', async
   cluster.isLost = ({ from, message }) => from === 'c' && ['forward', 'prepare', 'accept'].includes(message.type);
   await cluster.startNode('c');
   await cluster.run(5000);
-  await addGarbage(cluster, 300);
+  await addGarbage(cluster, 150);
   await assert.rejects(load(cluster, 'a', 's'), { code: 'instance-lost' });
   assert.ok(archiveOf(cluster).hasHoles);
   cluster.isLost = () => false;

@@ -1,4 +1,5 @@
 // Beyond the limits of the retention, the live values of streams are moved into pages, and their readers don't notice.
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { streamsIn } from '../../../src/engine/group/archive/pieces.js';
