@@ -13,7 +13,7 @@ const BROWSER_CORES = 0.5;
 const SHORT_PROCESSES = availableParallelism() + 2;
 /** Slow files share a process for about this long. */
 const LONG_BATCH_SECONDS = 90;
-const PROCESSES_MAX = availableParallelism() + 4;
+const PROCESSES_MAX = availableParallelism() + 6;
 /** Beyond one process for each core, a long file only starts after this many cores were idle for this time. */
 const IDLE_CORES_MIN = 0.4;
 const IDLE_MS = 1000;
