@@ -27,6 +27,8 @@ const APP = join(import.meta.dirname, 'app-server.js');
 const CLOCK_OFFSETS: Readonly<Record<string, string>> = { a: '+0', b: '+1h', c: '-1h' };
 const PROGRESS = 30;
 /** Values that use up, in two or three seconds, the 32 MB that a node has reserved before its disk is full. */
+/** Almost none, so that every fault meets calls in flight. */
+const THINK_MS = 2;
 const LARGE = { padding: 1_000_000, clients: 4, thinkMs: 200, timeoutMs: 1000 };
 
 /** What these faults do to the links of their servers, in both directions. */
@@ -144,7 +146,7 @@ export class Trial {
   /** Causes the faults, ends them and verifies the history. Returns the longest time without an acknowledgment, in milliseconds. */
   async round(faults: readonly Fault[]): Promise<number> {
     const { urls } = this.cluster;
-    const clients = { urls, clients: 3, timeoutMs: 1000, thinkMs: this.#options.thinkMs };
+    const clients = { urls, clients: 3, timeoutMs: 1000, thinkMs: this.#options.thinkMs ?? THINK_MS };
     const keyed = this.#load(new Load({ ...clients, retries: true }));
     const unkeyed = this.#load(new Load(clients));
     const large: Load[] = [];

@@ -12,7 +12,7 @@ import { eventually } from './node-process.js';
 import { RedisCluster } from './redis-cluster.js';
 
 const MEGABYTE = 1024 * 1024;
-const STORE_MEGABYTES = 64;
+const STORE_MEGABYTES = 32;
 /** How many times the size of a store is written in keys. The soak sets this to 10. */
 const FACTOR = Number(process.env['KEY_LOAD_FACTOR'] ?? 2);
 const KEY_BYTES = 20_000;

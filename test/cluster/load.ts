@@ -34,6 +34,8 @@ const DRAINING_MS = 1000;
 const ANSWER_MS = 30_000;
 /** The same for the clients of a load, which move on to the next value or node when one stalls. */
 const NEXT_MS = 3000;
+/** Without a pause, a load takes all the CPU time that the machine has while a test waits for a lease or a restart. */
+const REAL_THINK_MS = 15;
 /** In the simulated world, time passes more slowly the more clients do. */
 const WORLD_THINK_MS = 25;
 
@@ -137,7 +139,7 @@ export class Load {
       urls,
       retries = false,
       timeoutMs = 5000,
-      thinkMs = host === null ? 2 : WORLD_THINK_MS,
+      thinkMs = host === null ? REAL_THINK_MS : WORLD_THINK_MS,
       padding = 0,
     } = this.#options;
     let at = client;

@@ -10,6 +10,9 @@ import { eventually, type NodeProcess, pause } from './node-process.js';
 import { loadOn, poolOf, storeOf, untilUnready, urlsOf, useMachine } from './pool.js';
 import { verify } from './verify.js';
 
+/** For tests that mostly wait. */
+const LIGHT_THINK_MS = 100;
+
 const failuresOf = (load: Load) => load.calls.filter(({ outcome }) => outcome.type !== 'acknowledged');
 
 for (const nodes of [3, 1]) {
@@ -42,7 +45,7 @@ test('a process that stops keeps its node while another one takes long to read i
   assert.ok((await fetch(`${first.url}/v1/groups/main/checkpoints`, { method: 'POST' })).ok);
   const WAITS_FOR = join(pool.directory, 'read');
   const [slow = assert.fail()] = await pool.start(1, { ...settings, WAITS_FOR });
-  const load = loadOn(t, [third.url, slow.url]);
+  const load = loadOn(t, [third.url, slow.url], LIGHT_THINK_MS);
   await first.stop();
   await eventually('the slow process has a node', () => slow.log.includes('node-claimed'));
   const next = await pool.launch(settings);
@@ -120,7 +123,7 @@ test('a bad deploy stalls with two nodes that serve, and a rollback brings the t
   // This fault only shows when a node starts.
   const bad = { ...settings, FAULT: 'halt' };
   const [failing = assert.fail()] = await pool.start(1, bad);
-  const load = loadOn(t, [third.url]);
+  const load = loadOn(t, [third.url], LIGHT_THINK_MS);
   await first.stop();
   await untilUnready(failing, /has failed to start.*this version is too old/);
   const stopped = second.stop();
