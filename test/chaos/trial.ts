@@ -26,9 +26,9 @@ const APP = join(import.meta.dirname, 'app-server.js');
 /** How far the servers' wall clocks are from the true time, even without a fault. */
 const CLOCK_OFFSETS: Readonly<Record<string, string>> = { a: '+0', b: '+1h', c: '-1h' };
 const PROGRESS = 30;
-/** Values that use up, in two or three seconds, the 32 MB that a node has reserved before its disk is full. */
 /** Almost none, so that every fault meets calls in flight. */
 const THINK_MS = 2;
+/** Values that use up, in two or three seconds, the 32 MB that a node has reserved before its disk is full. */
 const LARGE = { padding: 1_000_000, clients: 4, thinkMs: 200, timeoutMs: 1000 };
 
 /** What these faults do to the links of their servers, in both directions. */
