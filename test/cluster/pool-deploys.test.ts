@@ -7,11 +7,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Load } from './load.js';
 import { eventually, type NodeProcess, pause } from './node-process.js';
-import { loadOn, poolOf, storeOf, untilUnready, urlsOf, useMachine } from './pool.js';
+import { LIGHT_THINK_MS, loadOn, poolOf, storeOf, untilUnready, urlsOf, useMachine } from './pool.js';
 import { verify } from './verify.js';
-
-/** For tests that mostly wait. */
-const LIGHT_THINK_MS = 100;
 
 const failuresOf = (load: Load) => load.calls.filter(({ outcome }) => outcome.type !== 'acknowledged');
 

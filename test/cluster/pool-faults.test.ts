@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Load } from './load.js';
-import { eventually } from './node-process.js';
-import { feedOf, loadOn, poolOf, readiness, storeOf, urlsOf } from './pool.js';
+import { eventually, pause } from './node-process.js';
+import { feedOf, LIGHT_THINK_MS, loadOn, poolOf, readiness, storeOf, urlsOf } from './pool.js';
 import { verify } from './verify.js';
 
 test('new processes continue the log after all were stopped, and after all were killed', async (t) => {
@@ -51,12 +51,14 @@ test('a process that cannot reach the Redis of its node hands it over to another
 test('a node whose Redis was down keeps its process, and one whose Redis was emptied votes again', async (t) => {
   const pool = await poolOf(t, 3);
   const [, , redis = assert.fail()] = pool.servers;
-  const load = loadOn(t, urlsOf(await pool.start(3)));
+  const load = loadOn(t, urlsOf(await pool.start(3)), LIGHT_THINK_MS);
   const holder = (await pool.holderOf('c')) ?? assert.fail();
   await redis.kill();
   const [fourth = assert.fail()] = await pool.start(1);
   assert.match(await readiness(fourth), /"pool\/c","ok":false,"code":"store-unavailable"/);
-  await load.progress(300, holder.url);
+  // Longer than a claim lasts.
+  await pause(11_000);
+  await load.progress(10, holder.url);
   await redis.restart();
   await eventually('c is back', async () => !(await readiness(fourth)).includes('"ok":false'));
   assert.equal(await pool.holderOf('c'), holder);
