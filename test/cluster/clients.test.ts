@@ -6,9 +6,10 @@ import { ProcessCluster } from './cluster.js';
 import { SocketFollower } from './followers.js';
 import { keeper } from './keeper.js';
 import { type Call, Load, post } from './load.js';
-import type { NodeProcess } from './node-process.js';
+import { type NodeProcess, optimizeProcesses } from './node-process.js';
 import { verify } from './verify.js';
 
+optimizeProcesses();
 const keep = keeper(after);
 const MIB = 1024 * 1024;
 /** Bytes of proposals that a node lets wait. */

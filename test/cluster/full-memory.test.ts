@@ -4,8 +4,9 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { fillMemory, recover, startSmall, stateSizes } from './full-memory.js';
 import { keeper } from './keeper.js';
-import { eventually, READY_MS } from './node-process.js';
+import { eventually, optimizeProcesses, READY_MS } from './node-process.js';
 
+optimizeProcesses();
 const keep = keeper(after);
 
 test('clients that fill the memory crash no node, and every node can restart', async () => {

@@ -8,7 +8,7 @@ import { Paxmesh } from '../../packages/client/src/index.js';
 import type { GroupStatus } from '../../src/engine/views.js';
 import { send } from '../main-group.js';
 import { keeper } from './keeper.js';
-import { eventually } from './node-process.js';
+import { eventually, optimizeProcesses } from './node-process.js';
 import { RedisCluster } from './redis-cluster.js';
 
 const MEGABYTE = 1024 * 1024;
@@ -19,6 +19,7 @@ const KEY_BYTES = 20_000;
 const KEYS_PER_EVENT = 8;
 const ACCOUNTS = 10;
 
+optimizeProcesses();
 const keep = keeper(after);
 
 test('an app with streams, a consumer and a leader keeps all its events while its keys overwrite a small Redis', async (t) => {
