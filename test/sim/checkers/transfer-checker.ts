@@ -1,5 +1,6 @@
 // Checks that a node keeps the log behind a checkpoint while another node fetches that checkpoint.
 import type { GroupId, InstanceId, NodeId } from '../../../src/core/ids.js';
+import type { SimDisk } from '../node/disk.js';
 import { demand } from '../violation.js';
 
 /** A sender waits 30 s for the next request, by its own clock. */
@@ -14,9 +15,22 @@ interface Request {
   at: number;
 }
 
+interface Transfer {
+  readonly instance: InstanceId;
+  /** When the last block was sent. */
+  readonly at: number;
+  /** The files of the checkpoint at that time. The sender can delete them before it trims. */
+  readonly files: readonly string[];
+}
+
 export class TransferChecker {
-  readonly #transfers = new Map<string, { readonly instance: InstanceId; readonly at: number }>();
+  readonly #diskOf: (node: NodeId) => SimDisk;
+  readonly #transfers = new Map<string, Transfer>();
   readonly #requests = new Map<string, Request>();
+
+  constructor(diskOf: (node: NodeId) => SimDisk) {
+    this.#diskOf = diskOf;
+  }
 
   /** `receiver` asks for a block. The request may arrive late, and at the next process of the sender. */
   onRequest(receiver: NodeId, sender: NodeId, group: GroupId, instance: InstanceId, now: number): void {
@@ -30,7 +44,8 @@ export class TransferChecker {
   }
 
   onBlock(sender: NodeId, receiver: NodeId, group: GroupId, instance: InstanceId, now: number): void {
-    this.#transfers.set(`${sender} ${group} ${receiver}`, { instance, at: now });
+    const files = this.#diskOf(sender).blockFiles(group, instance);
+    this.#transfers.set(`${sender} ${group} ${receiver}`, { instance, at: now, files });
   }
 
   /** A new process does not know the transfers of the last one, and neither does a group that returns to its node. */
@@ -38,10 +53,15 @@ export class TransferChecker {
     for (const key of this.#transfers.keys()) if (key.startsWith(`${sender} ${group} `)) this.#transfers.delete(key);
   }
 
-  /** `fullUntil`: a node without space does not keep its log for others, and forgets all transfers. */
-  onTrim(sender: NodeId, group: GroupId, before: InstanceId, fullUntil: number, now: number): void {
-    for (const [key, { instance, at }] of this.#transfers) {
-      if (!key.startsWith(`${sender} ${group} `) || now - at > KEPT_MS || at < fullUntil) continue;
+  /**
+   * A transfer holds the log "unless space is short or the checkpoint is damaged" (invariant 3 in docs/internals/log.md). A node
+   * without space forgets all its transfers, but damage only ends those of the checkpoint that it has hit.
+   */
+  onTrim(sender: NodeId, group: GroupId, before: InstanceId, now: number): void {
+    const disk = this.#diskOf(sender);
+    for (const [key, { instance, at, files }] of this.#transfers) {
+      if (!key.startsWith(`${sender} ${group} `) || now - at > KEPT_MS) continue;
+      if (at < disk.fullUntil || files.some((path) => disk.wasDamaged(path))) continue;
       demand(before <= instance + 1, 'transfer-keeps-log', () => {
         return `${sender} ${group} trims below ${before} during a transfer of the checkpoint of ${instance} (${key})`;
       });

@@ -1,6 +1,6 @@
 // A node's disk. It has the files of the production store, and keeps what each commit to them contains, for the checkers. An observer
 // sees every write before it is applied.
-import { dirname } from 'node:path';
+import { basename, dirname, extname } from 'node:path';
 import { type Ballot, compareBallots, NO_BALLOT } from '../../../src/core/ballot.js';
 import type { RecordWrite } from '../../../src/core/effects.js';
 import type { GroupId, InstanceId, NodeId, StoreId } from '../../../src/core/ids.js';
@@ -83,6 +83,8 @@ export class SimDisk {
   hasDecayed = false;
   /** The positions of each file's bad sectors. */
   readonly #badSectors = new WeakMap<MemoryFile, Set<number>>();
+  /** The paths of the files that were damaged on purpose, including those that have been deleted since. */
+  readonly #damagedFiles = new Set<string>();
   readonly #observer: DiskObserver;
   readonly #groups = new Map<GroupId, DiskGroup>();
 
@@ -171,6 +173,7 @@ export class SimDisk {
   #breakSector(path: string, position: number): void {
     const file = this.files.get(path) as MemoryFile;
     this.hasDecayed = true;
+    this.#damagedFiles.add(path);
     this.#badSectors.set(file, new Set([...(this.#badSectors.get(file) ?? []), ...sectorsIn(position, 1)]));
   }
 
@@ -200,16 +203,32 @@ export class SimDisk {
     const paths = this.blockFiles(group);
     const path = paths[random.below(Math.max(1, paths.length))];
     if (path === undefined) return false;
-    const { position } = slotOf(group, '', random.below(3));
+    const [name, index] = [basename(path, extname(path)), random.below(3)];
+    const { position } = slotOf(group, name, index);
+    // A small checkpoint doesn't use every slot.
+    if (this.hasBlock(group, name, index)) this.#damagedFiles.add(path);
     if (random.below(2) === 0) this.flip(path, position + 10);
     else this.files.get(path)?.write(Buffer.alloc(ENCODED_BYTES_MAX), position);
     return true;
   }
 
-  /** The files with the checkpoints of a group. */
-  blockFiles(group: GroupId): string[] {
+  /** Whether the files have this block of a checkpoint, with the right checksum. */
+  hasBlock(group: GroupId, name: string, index: number): boolean {
+    const { path, position } = slotOf(group, name, index);
+    const block = this.files.get(path)?.read(position, ENCODED_BYTES_MAX);
+    return block !== undefined && decodeBlock({ group, name, index }, block) !== null;
+  }
+
+  /** The files with the checkpoints of a group, or only with those of one instance. */
+  blockFiles(group: GroupId, instance?: InstanceId): string[] {
     const directory = dirname(slotOf(group, 'c', 0).path);
-    return [...this.files.keys()].filter((path) => path.startsWith(`${directory}/`));
+    const prefix = instance === undefined ? `${directory}/` : `${directory}/${instance}-`;
+    return [...this.files.keys()].filter((path) => path.startsWith(prefix));
+  }
+
+  /** Whether this file got a bad sector or a damaged block. */
+  wasDamaged(path: string): boolean {
+    return this.#damagedFiles.has(path);
   }
 
   /** Flips a bit. */
@@ -307,11 +326,8 @@ export class DiskGroup implements DiskView {
 
   isIntact(): boolean {
     const { name = '', bytes = 0 } = checkpointOf(this.variables) ?? {};
-    for (let index = 0; index < blocksOf(bytes); index++) {
-      const { path, position } = slotOf(this.#group, name, index);
-      const block = this.#disk.files.get(path)?.read(position, ENCODED_BYTES_MAX);
-      if (block === undefined || decodeBlock({ group: this.#group, name, index }, block) === null) return false;
-    }
+    for (let index = 0; index < blocksOf(bytes); index++)
+      if (!this.#disk.hasBlock(this.#group, name, index)) return false;
     return true;
   }
 
