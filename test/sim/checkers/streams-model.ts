@@ -115,6 +115,8 @@ export class StreamsModel {
   /** The key in `positions` of each partition of each consumer. */
   readonly #partitions = new Map<string, string[]>();
   readonly #dropped = new Set<ModelValue>();
+  /** The range and the instance of each move, in the order of the log. */
+  readonly #moves: { readonly first: InstanceId; readonly end: InstanceId; readonly instance: InstanceId }[] = [];
   #retention = { keepInstances: Number.POSITIVE_INFINITY, keepStreams: true };
   /** Earlier values have expired while `keepStreams` was off. Earlier marks can go, too, if no live value comes before them. */
   #abandonedBefore: InstanceId = 0;
@@ -139,6 +141,13 @@ export class StreamsModel {
   /** Returns all values and marks that a stream ever had. Revision 1 comes first. */
   valuesOf(stream: string): readonly ModelValue[] {
     return this.#streams.get(stream)?.values ?? [];
+  }
+
+  /** Returns the newest page up to the instance `applied` whose range includes this value, even if the page lacks it. */
+  pageOf(value: ModelValue, applied: InstanceId): InstanceId | undefined {
+    return this.#moves.findLast(({ first, end, instance }) => {
+      return instance <= applied && first <= value.instance && value.instance < end;
+    })?.instance;
   }
 
   setRetention(patch: object): void {
@@ -268,6 +277,7 @@ export class StreamsModel {
     });
     const { found, holes } = this.#read(pageIn(batch), where);
     this.counts.moves++;
+    this.#moves.push({ ...range, instance });
     this.movedAt = instance;
     if (range.end <= this.movedBefore) this.counts['moves of pages']++;
     this.movedBefore = Math.max(this.movedBefore, range.end);

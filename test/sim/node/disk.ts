@@ -25,8 +25,9 @@ import { slotOf } from '../../../src/store/segments/block-files.js';
 import { type DiskEvent, type DiskFile, missing, type OpenMode } from '../../../src/store/segments/disk.js';
 import type { Entry } from '../../../src/store/segments/frame.js';
 import { MemoryDisk, MemoryFile, MemoryFiles } from '../../../src/store/segments/memory-disk.js';
+import { segmentNumbers } from '../../../src/store/segments/segment.js';
 import { readError, sectorsIn } from '../../simulated-ports/read-errors.js';
-import { findItem } from '../../store/segment-files.js';
+import { findItem, framesOf } from '../../store/segment-files.js';
 
 /** What a disk holds of one group at this moment. */
 export interface DiskView {
@@ -124,8 +125,7 @@ export class SimDisk {
     for (const { group, writes } of batch) {
       const view = this.view(group);
       const trim = trimIn(writes);
-      const oldest = view.detached[0]?.first ?? view.first;
-      if (trim !== undefined && trim.instance > oldest) this.#observer.onTrim(group, trim.instance, view);
+      if (trim !== undefined && trim.instance > view.oldest) this.#observer.onTrim(group, trim.instance, view);
       for (const write of writes) {
         if (write !== trim) this.#observer.onWrite(group, write, view);
         view.apply(write);
@@ -146,7 +146,13 @@ export class SimDisk {
   /** Flips a bit in the newest item that matches. */
   async damage(matches: (entry: Entry) => boolean): Promise<void> {
     const item = await findItem(new MemoryDisk(this.files), matches);
-    if (item !== null) this.flip(item.path, item.start + Math.floor(item.entry.length / 2));
+    if (item === null) return;
+    this.flip(item.path, item.start + Math.floor(item.entry.length / 2));
+    this.#markDamaged(item.entry);
+  }
+
+  #markDamaged({ kind, group, instance }: Entry): void {
+    if (kind === 'record') this.view(group).damaged.add(instance);
   }
 
   /** Makes the sector with the newest item that matches unreadable. */
@@ -195,7 +201,13 @@ export class SimDisk {
    */
   loseEnd(): void {
     const segments = this.#segments;
-    if (segments.length > 1 && !this.isCommitting) this.files.delete(segments.at(-1) ?? '');
+    if (segments.length <= 1 || this.isCommitting) return;
+    const former = new MemoryDisk(new MemoryFiles(this.files));
+    this.files.delete(segments.at(-1) ?? '');
+    // Reading from memory ends before the next event.
+    void framesOf(former, segmentNumbers(segments).at(-1) ?? 0).then((frames) => {
+      for (const entry of frames.flatMap(({ entries }) => entries ?? [])) this.#markDamaged(entry);
+    });
   }
 
   /** Flips a bit in a block of a checkpoint, or deletes the block. */
@@ -290,6 +302,8 @@ export class DiskGroup implements DiskView {
   last: InstanceId = -1;
   detached: readonly InstanceRange[] = [];
   readonly variables = new Map<string, string>();
+  /** The records that got a flipped bit or were deleted with the end of the log, and haven't been written since. */
+  readonly damaged = new Set<InstanceId>();
   readonly #records = new Map<InstanceId, RecordWrite>();
   readonly #disk: SimDisk;
   readonly #group: GroupId;
@@ -311,8 +325,18 @@ export class DiskGroup implements DiskView {
     return this.variables.get(CHECKPOINT_VARIABLE) === NO_CHECKPOINT;
   }
 
+  /** Where the first detached range begins, or else the log. */
+  get oldest(): InstanceId {
+    return this.detached[0]?.first ?? this.first;
+  }
+
   record(instance: InstanceId): RecordWrite | undefined {
     return this.#records.get(instance);
+  }
+
+  /** Whether the record was committed, and is undamaged. Bad sectors don't count. */
+  canRead(instance: InstanceId): boolean {
+    return this.#records.has(instance) && !this.damaged.has(instance);
   }
 
   /** Called when the record was damaged. */
@@ -346,6 +370,7 @@ export class DiskGroup implements DiskView {
       this.last = Math.max(this.last, this.first - 1);
     } else if (write.type === 'record' && (write.instance >= this.first || this.#isDetached(write.instance))) {
       this.#records.set(write.instance, write);
+      this.damaged.delete(write.instance);
       this.last = Math.max(this.last, write.instance);
     }
   }
@@ -365,6 +390,7 @@ export class DiskGroup implements DiskView {
     [this.first, this.last, this.detached] = [copy.first, copy.last, copy.detached];
     for (const [name, json] of copy.variables) this.variables.set(name, json);
     for (const [instance, record] of copy.#records) this.#records.set(instance, record);
+    for (const instance of copy.damaged) this.damaged.add(instance);
   }
 
   clear(): void {
@@ -372,6 +398,7 @@ export class DiskGroup implements DiskView {
     [this.first, this.last, this.detached] = [0, -1, []];
     this.variables.clear();
     this.#records.clear();
+    this.damaged.clear();
   }
 }
 
