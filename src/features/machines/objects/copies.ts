@@ -90,7 +90,7 @@ export class Copies {
 
   #isSame(value: unknown, stored: Stored): boolean {
     if (typeof stored !== 'object' || stored === null) return Object.is(value, stored);
-    if (Array.isArray(stored)) return Array.isArray(value) && this.#hasItems(value, stored);
+    if (Array.isArray(stored)) return Array.isArray(value) && this.#hasItems(value, stored) && isDense(value);
     if ((stored as StoredObject)['$'] !== undefined) return this.#isSameTagged(value, stored as Tagged);
     if (typeof value !== 'object' || value === null) return false;
     const names = Object.keys(stored);
@@ -143,7 +143,13 @@ export function hasIdentity(stored: Container): boolean {
   return tag === undefined || !(tag === 'shared' || tag === 'undefined' || tag === 'number' || tag === 'bigint');
 }
 
-/** Returns the members of an object, or of an array with holes together with its length. */
+/** Returns whether an array has no holes, and no other members than its items. Those come last among its keys. */
+export function isDense(items: readonly unknown[]): boolean {
+  const names = Object.keys(items);
+  return names.length === items.length && (names.length === 0 || names.at(-1) === String(items.length - 1));
+}
+
+/** Returns the members of an object, or of an array that isn't dense together with its length. */
 export function membersOf(object: object): [string, unknown][] {
   return Array.isArray(object) ? [...Object.entries(object), ['length', object.length]] : Object.entries(object);
 }

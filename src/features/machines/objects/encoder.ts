@@ -2,7 +2,7 @@
 import { asBuffer } from '../../../base/bytes.js';
 import { WrongReturn } from '../../../state/state-machine.js';
 import { pairsOf, type Stored } from '../rows/stored-value.js';
-import { membersOf } from './copies.js';
+import { isDense, membersOf } from './copies.js';
 
 /** Returns the name of an object that has a row of its own, because it's in several places. It's called for every object. */
 export type Link = (object: object) => number | undefined;
@@ -80,7 +80,7 @@ function storedObject(object: object, link: Link, depth: number): Stored {
       return { $: type === 'Object' ? 'Object' : 'Dictionary', v: pairsOf(Object.entries(members)) };
     }
     case 'Array':
-      if (!hasHoles(object as unknown[])) return storedItems(object as unknown[], link, depth, (at) => `[${at}]`);
+      if (isDense(object as unknown[])) return storedItems(object as unknown[], link, depth, (at) => `[${at}]`);
       return { $: 'Sparse', v: storedPairs(pairsOf(membersOf(object)), link, depth, (key) => `[${key}]`) };
     case 'Set':
       return { $: 'Set', v: storedItems([...(object as Set<unknown>)], link, depth, (at) => `[${at}]`) };
@@ -94,11 +94,6 @@ function storedObject(object: object, link: Link, depth: number): Stored {
     default:
       throw new Unsupported(`is an instance of ${type}`);
   }
-}
-
-function hasHoles(items: readonly unknown[]): boolean {
-  for (let at = 0; at < items.length; at++) if (items[at] === undefined && !(at in items)) return true;
-  return false;
 }
 
 function storedMembers(object: object, link: Link, depth: number): Record<string, Stored> {

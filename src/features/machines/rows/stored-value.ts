@@ -18,7 +18,7 @@ export type Tagged =
   | { readonly $: 'Date'; readonly v: Stored }
   | { readonly $: 'Buffer' | 'Uint8Array'; readonly v: string }
   | { readonly $: 'Set'; readonly v: readonly Stored[] }
-  /** `Object` is one that has its own member `$`, `Dictionary` has no prototype, and `Sparse` is an array with holes. */
+  /** `Object` is one that has its own member `$`, `Dictionary` has no prototype, and `Sparse` is an array with holes or names. */
   | { readonly $: 'Map' | 'Object' | 'Dictionary' | 'Sparse'; readonly v: Pairs }
   /** An object that is in several places, by its name in the machine's table of shared objects. */
   | { readonly $: 'shared'; readonly v: number }
