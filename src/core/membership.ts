@@ -43,6 +43,14 @@ export interface Membership {
    * new gid first. Every member must follow that rule for as long as the group exists, which is why this is replicated.
    */
   readonly recoveredAt?: InstanceId;
+  /**
+   * The voters that a restore or a conversion has named, until a majority of them votes. Before that, the cluster only changes its
+   * members and its lease.
+   *
+   * The new cluster begins with a single voter. If the command was run on two servers, both would otherwise accept writes, and each
+   * sell the same seat. An empty store can only join one of them, so at most one gets a majority.
+   */
+  readonly awaited?: readonly NodeId[];
 }
 
 export function memberOf(membership: Membership, node: NodeId): Member | undefined {

@@ -35,6 +35,7 @@ const CHANGES = commands({
   readmit: { ...basis, id: shortText, store: shortText },
   resize: { ...basis, voters: whole },
   recover: { ...basis, newGid: shortText, member: MEMBER },
+  await: basis,
 });
 
 /** Applies every change inside `value`, in order. Returns `before` itself when nothing changes. Throws MalformedBytes. */
