@@ -1,19 +1,24 @@
-// `paxmesh convert`: turns the stores of a stopped cluster in the format before protocol 1 into a new cluster. See
-// migrations/unnumbered/stores.ts.
+// `paxmesh convert`: turns the stores of a stopped cluster in an older format into a new cluster. See migrations/stores.ts.
 import { randomBytes } from 'node:crypto';
 import { sep } from 'node:path';
 import type { Membership } from '../core/membership.js';
 import type { Source } from '../engine/offline/gather-groups.js';
 import { FEATURES } from '../features/index.js';
+import { mustBeEmptyFor } from '../migrations/half-converted.js';
 import { formatsOf } from '../migrations/store-formats.js';
 import {
   type ConversionOptions,
+  checksumOfPlan,
   convertInto,
-  mustBeEmptyFor,
   type PlannedGroup,
   planConversion,
-} from '../migrations/unnumbered/stores.js';
+} from '../migrations/stores.js';
+import type { Option } from '../node/config/arguments.js';
+import { variablesIn } from '../node/config/clean.js';
+import { loadConfig } from '../node/config/config.js';
 import { readMembers } from '../node/config/parsers.js';
+import { SERVE_OPTIONS } from '../node/config/settings.js';
+import { conversionApp } from '../node/conversion-app.js';
 import { checkPool, recordCluster } from '../node/pool/new-record.js';
 import { print, printBlock } from '../node/terminal.js';
 import { checkTarget, createStore, directoryOf } from '../store/open-store.js';
@@ -23,13 +28,18 @@ import { linesOf, nextSteps, viewOf } from './conversion-report.js';
 import { checkStopped, reading, type StoreAddress, storesIn } from './stopped-stores.js';
 import { readStoreSettings, STORE_OPTIONS, type StoreSettings } from './store-settings.js';
 
+/** The other settings of a node describe the old cluster. */
+const APP_VARIABLES = ['PAXMESH_MACHINES', 'PAXMESH_ALLOW_CHANGED_REPLAY', 'PAXMESH_STATE_BYTES_MAX'];
+
 export const convert: Command = {
-  usage: ['--node ID --from STORE --store STORE'],
-  description: `Converts a cluster whose stores have the format before protocol 1. Stop all nodes first, and name each store
-with --from; a majority of every group is enough. They're only read, so their own build can still open them.
+  usage: ['--node ID --machines FILE --from STORE --store STORE'],
+  description: `Converts a cluster whose stores a node refuses, because its machines aren't in rows, or its format is older than
+protocol 1. Stop all nodes first, and name each store with --from; a majority of every group is enough. They're
+only read, so their own build can still open them. Pass your machines with the rules that they had.
+
 The result goes into the empty --store, as a new cluster with every acknowledged write. Run this for one node
-only. Start that node with the result, and then the others with empty stores. If the command is interrupted,
-run it again.
+only, with as much memory as a node has. Start that node with the result, and then the others with empty stores.
+If the command is interrupted, run it again.
 
 To convert a backup, use paxmesh restore.`,
   options: {
@@ -42,13 +52,18 @@ To convert a backup, use paxmesh restore.`,
       value: 'STORE',
       help: 'an old store: embedded:DIR or ID=redis://…; can be repeated',
     },
+    machines: {
+      ...(SERVE_OPTIONS['machines'] as Option),
+      help: 'module that exports your machines (or PAXMESH_MACHINES)',
+    },
     members: { type: 'string', value: 'LIST', help: 'the voters as a=http://10.0.0.1:7001,b=…, if any have moved' },
     'allow-unsafe-store': { type: 'boolean', default: false, help: 'accept a store that can lose acknowledged writes' },
   },
   examples: [
-    'paxmesh convert --node a --from embedded:old/a --from embedded:old/b --from embedded:old/c --store embedded:data/a',
+    'paxmesh convert --node a --machines app.js --from embedded:old/a --from embedded:old/b --store embedded:data/a',
     "paxmesh convert --node a --from a=redis://db1 --from b=redis://db2 --from c=redis://db3 --store 'redis://db1?name=new'",
   ],
+  loadsApp: true,
 
   async run(args) {
     const { values, lists } = parse(args, this.options);
@@ -65,23 +80,27 @@ To convert a backup, use paxmesh restore.`,
     if (members.length > 0 && !members.some(({ id }) => id === target.node))
       throw new UsageError(`--members must include ${target.node}`);
     const newGid = () => randomBytes(8).toString('hex');
-    const options = { self: target.node, members, atMs: Date.now(), newGid, features: FEATURES };
-    const { groups, membership } = await reading(
+    const env = Object.fromEntries([...variablesIn(process.env)].filter(([name]) => APP_VARIABLES.includes(name)));
+    const flags = values['machines'] === undefined ? [] : [`--machines=${values['machines']}`];
+    const app = await conversionApp(loadConfig(env, [`--node=${target.node}`, ...flags]));
+    const { groups, memberships } = await reading(
       from,
       () => undefined,
       async (sources) => {
-        for (const [at, source] of sources.entries()) await mustBeUnnumbered(source, from[at] as StoreAddress);
+        const isUnnumbered = await areUnnumbered(sources, from);
+        const options = { self: target.node, members, atMs: Date.now(), newGid, app, isUnnumbered };
         const groups = await planConversion(sources, options);
         await checkStopped(
           groups.map(({ recovery }) => recovery),
           'stop all nodes first',
         );
-        return { groups, membership: await write(groups, target, options, values['allow-unsafe-store'] === true) };
+        return { groups, memberships: await write(groups, target, options, values['allow-unsafe-store'] === true) };
       },
     );
-    if (values['json'] === true) return print(JSON.stringify({ groups: groups.map(viewOf) }));
+    if (values['json'] === true)
+      return print(JSON.stringify({ groups: groups.map((group, at) => viewOf(group, memberships[at] as Membership)) }));
     for (const group of groups) printBlock(linesOf(group));
-    print(...nextSteps(target, groups, membership));
+    print(...nextSteps(target, groups, memberships[0] as Membership));
   },
 };
 
@@ -91,10 +110,17 @@ function overlaps({ node, address }: StoreAddress, target: StoreSettings): boole
   return (old + sep).startsWith(converted + sep) || (converted + sep).startsWith(old + sep);
 }
 
-async function mustBeUnnumbered({ store }: Source, { name }: StoreAddress): Promise<void> {
-  const { refusal, current } = await formatsOf(store, FEATURES);
-  if (refusal !== null) throw new CommandFailed(`${name} ${refusal}`);
-  if (current !== null) throw new CommandFailed(`${name} already has the current format, and needs no conversion`);
+/** Returns whether the stores have the format before protocol 1. Throws CommandFailed unless one conversion can read all of them. */
+async function areUnnumbered(sources: readonly Source[], addresses: readonly StoreAddress[]): Promise<boolean> {
+  let [numbered, unnumbered]: (string | undefined)[] = [];
+  for (const [at, { name }] of addresses.entries()) {
+    const formats = await formatsOf((sources[at] as Source).store, FEATURES);
+    if (formats.refusal !== null) throw new CommandFailed(`${name} ${formats.refusal}`);
+    if (formats.current !== null) numbered ??= name;
+    if (formats.unnumbered !== null) unnumbered ??= name;
+  }
+  if (numbered === undefined || unnumbered === undefined) return unnumbered !== undefined;
+  throw new CommandFailed(`${unnumbered} has the format before protocol 1, but ${numbered} a later one; leave one out`);
 }
 
 async function write(
@@ -102,11 +128,11 @@ async function write(
   { node, store: address, stores }: StoreSettings,
   options: ConversionOptions,
   allowUnsafe: boolean,
-): Promise<Membership> {
+): Promise<readonly Membership[]> {
   const records = { stores, isWholePool: stores.size > 1 };
   const store = await createStore(address, { node, allowUnsafe, preallocates: false });
   try {
-    await checkTarget(store, node, () => mustBeEmptyFor(groups, store));
+    await checkTarget(store, node, () => mustBeEmptyFor(checksumOfPlan(groups), store));
     await checkPool(records, false);
     const { identity } = await store.open();
     const gid = groups[0]?.recovery.after.gid as string;

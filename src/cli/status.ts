@@ -86,8 +86,7 @@ function stateLine(nodes: readonly ClusterNode[]): string {
 
 /** The warnings cover the other nodes. */
 function scrubLines({ scrub, store }: NodeStatus): readonly string[] {
-  // An older node doesn't send it.
-  if (!scrub) return [];
+  if (scrub === null) return [];
   return [`${describeScrub(scrub, Date.now())}${store.kind === 'redis' ? " (only in Redis's memory)" : ''}`];
 }
 

@@ -3,7 +3,7 @@ import type { NodeId } from '../core/ids.js';
 import type { LogStore } from '../engine/log-store.js';
 import type { Source } from '../engine/offline/gather-groups.js';
 import type { GroupRecovery } from '../engine/offline/recover-group.js';
-import { mustNotBeHalfConverted } from '../migrations/unnumbered/stores.js';
+import { mustNotBeHalfConverted } from '../migrations/half-converted.js';
 import { cleanStore } from '../node/config/clean.js';
 import { nodeAt } from '../node/discovery.js';
 import { createStore, directoryOf, type StoreCheck } from '../store/open-store.js';

@@ -17,8 +17,7 @@ export function upgradeLines(nodes: readonly Pick<ClusterNode, 'id' | 'version' 
   // Any node can propose the switch, so the earliest time counts.
   const inMs = Math.min(...ahead.flatMap(({ switchInMs }) => switchInMs ?? []));
   const older = [...new Set(ahead.flatMap(({ waitsFor }) => waitsFor))].sort();
-  const awaited = older.length > 0 ? `for ${AND.format(older)}` : 'until all machines can be converted to rows';
-  const when = Number.isFinite(inMs) ? `is due in ${timeOf(inMs)}` : `waits ${awaited}`;
+  const when = Number.isFinite(inMs) ? `is due in ${timeOf(inMs)}` : `waits for ${AND.format(older)}`;
   return [...lines, `nodes can go back until the switch to protocol ${next}, which ${when}`];
 }
 

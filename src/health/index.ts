@@ -3,7 +3,7 @@
 import { machineWarnings } from './machines.js';
 import { lossWarnings, nodeWarnings, silenceWarning } from './nodes.js';
 import { quorumOf, quorumWarning } from './quorum.js';
-import { type ClusterReports, groupsIn, newestStatus, reportsOn } from './reports.js';
+import { type ClusterReports, groupsIn, newestStatus } from './reports.js';
 import { scrubWarnings } from './scrub.js';
 import { heldLogWarning } from './space.js';
 import { streamWarning } from './streams.js';
@@ -31,11 +31,8 @@ export function warningsOf(
   const groups = cluster.nodes.length === 0 ? ['main'] : groupsIn(cluster);
   const ofGroups = groups.flatMap((group) => {
     const status = newestStatus(cluster, group);
-    const reports = reportsOn(cluster, group);
     const ofState =
-      status === null
-        ? []
-        : [streamWarning(status), heldLogWarning(status), ...machineWarnings(status, reports, nowMs)];
+      status === null ? [] : [streamWarning(status), heldLogWarning(status), ...machineWarnings(status, nowMs)];
     return [quorumWarning(cluster, group), ...lossWarnings(cluster, group), ...ofState].flatMap((each) => each ?? []);
   });
   const ofScrubs = scrubWarnings(cluster.nodes, nowMs);

@@ -9,15 +9,10 @@ const RECENT_MS = 3_600_000;
 /** Its summary continues "machine NAME". */
 type Finding = Omit<Warning, 'subject' | 'groups'>;
 
-/** `newest` is the report that has applied most, and `reports` are those of all nodes on its group. */
-export function machineWarnings(
-  newest: GroupStatus,
-  reports: readonly GroupStatus[],
-  nowMs: number,
-): readonly Warning[] {
+/** `newest` is the report on a group that has applied most. */
+export function machineWarnings(newest: GroupStatus, nowMs: number): readonly Warning[] {
   return Object.entries(newest.machineActivity).flatMap(([name, activity]) => {
-    const migration = activity.migration ?? unfinishedConversion(name, reports);
-    return [failureOf(activity, nowMs), overdueOf(activity), indexesOf(activity), migrationOf(migration)].flatMap(
+    return [failureOf(activity, nowMs), overdueOf(activity), indexesOf(activity), migrationOf(activity)].flatMap(
       (finding): Warning | [] => {
         if (finding === null) return [];
         const summary = `machine ${name} ${finding.summary}`;
@@ -25,16 +20,6 @@ export function machineWarnings(
       },
     );
   });
-}
-
-/**
- * Each node needs the former rules until its own checkpoint has the rows, so the report of any node counts. One that's behind can
- * still name a runner or a failure, which are outdated.
- */
-function unfinishedConversion(name: string, reports: readonly GroupStatus[]): MachineActivity['migration'] {
-  const migrations = reports.map(({ machineActivity }) => machineActivity[name]?.migration);
-  const conversion = migrations.find((migration) => migration?.kind === 'conversion');
-  return conversion ? { ...conversion, node: null, failure: null } : null;
 }
 
 export function failureOf(
@@ -79,18 +64,12 @@ function indexesOf({ failedIndexes }: MachineActivity): Finding | null {
   };
 }
 
-function migrationOf(migration: MachineActivity['migration']): Finding | null {
+function migrationOf({ migration }: MachineActivity): Finding | null {
   if (migration === null) return null;
-  const { kind, version, node, failure } = migration;
-  const change = kind === 'migrate' ? `migrated to version ${version}` : 'converted to rows';
-  if (failure !== null) {
-    const advice =
-      kind === 'migrate' ? [{ text: 'deploy a fix; until then, it is tried again after growing pauses' }] : [];
-    return { severity: 'warning', summary: `can't be ${change}, and keeps running as it is`, cause: failure, advice };
-  }
-  const summary =
-    node === null
-      ? `is not ${change} yet, so don't change its rules`
-      : `is being ${change} on ${node}, and its commands wait`;
-  return { severity: 'notice', summary, advice: [] };
+  const { version, node, failure: cause } = migration;
+  const change = `migrated to version ${version}`;
+  if (cause === null)
+    return { severity: 'notice', summary: `is being ${change} on ${node}, and its commands wait`, advice: [] };
+  const advice = [{ text: 'deploy a fix; until then, it is tried again after growing pauses' }];
+  return { severity: 'warning', summary: `can't be ${change}, and keeps running as it is`, cause, advice };
 }

@@ -24,7 +24,6 @@ export function scrubWarnings(nodes: readonly ClusterNode[], nowMs: number): rea
     summaryOf: (count: number) => string,
     text: string,
   ): Warning | [] => {
-    // An older node doesn't send `scrub` at all.
     const found = nodes.flatMap(({ id, url, scrub }) => (scrub ? { id, url, count: countOf(scrub) } : []));
     const affected = found.filter(({ count }) => count > 0);
     if (affected.length === 0) return [];

@@ -1,4 +1,5 @@
-// This folder has all the code that reads older formats, so that the rest of Paxmesh only knows the current one.
+// This folder has all the code that reads older formats, so that the rest of Paxmesh only knows the current one. A node opens
+// protocol 1 as it is, except for the machines from `defineMachine`, which need a conversion (protocol-1/conversion.ts).
 //
 // Every format since protocol 1 has a number, which is in each value, snapshot and backup. The one before it has none of its own,
 // and calls itself protocol 1, too. So this file tells the two apart by trying both:
@@ -18,6 +19,7 @@ import { protocolOf, unpackBatch } from '../state/format/batch.js';
 import { readLines } from '../state/format/json-lines.js';
 import { mustKnow, unknownFormat } from '../state/format/protocol.js';
 import { readSections } from '../state/format/sections.js';
+import type { Head } from '../state/metadata/group-metadata.js';
 import { METADATA } from '../state/snapshot/group-snapshot.js';
 import { TableState } from '../state/table-state.js';
 import { convertedRecovery, unpackUnnumbered } from './unnumbered/batch.js';
@@ -28,6 +30,8 @@ export class FoundFormats {
   current: string | null = null;
   unnumbered: string | null = null;
   unknown: string | null = null;
+  /** The machines that a node would have to run, because a snapshot has their state, or a command after it has no result. */
+  readonly replayed = new Set<string>();
   readonly #tables: TableState;
 
   constructor(features: readonly StateFeature[]) {
@@ -47,11 +51,13 @@ export class FoundFormats {
   }
 
   /** Throws ProtocolTooNew. */
-  addValue(group: string, instance: InstanceId, bytes: Uint8Array): void {
+  addValue(group: string, instance: InstanceId, bytes: Uint8Array, isAfterSnapshot = false): void {
     mustKnow(protocolOf(bytes));
     const isCurrent = decodes(() => {
       const value = unpackBatch(bytes);
       this.#tables.checkRows(value);
+      for (const { machine, executionResult } of isAfterSnapshot ? value.commands : [])
+        if (executionResult === undefined) this.replayed.add(machine);
       return value.commands.every((command) => convertedRecovery(command) === null);
     });
     if (isCurrent && this.current !== null) return;
@@ -67,7 +73,9 @@ export class FoundFormats {
     for await (const { name, chunks } of readSections(snapshot)) {
       if (name !== METADATA) break;
       const found = new Set<'current' | 'unnumbered' | 'unknown'>();
+      const machines: string[] = [];
       for await (const row of readLines<MetadataRow>(chunks)) {
+        for (const [machine] of row.versions ?? []) machines.push(machine);
         if (row.protocol !== undefined) {
           mustKnow(row.protocol);
           found.add(row.failures !== undefined ? 'current' : row.skipped !== undefined ? 'unnumbered' : 'unknown');
@@ -76,6 +84,7 @@ export class FoundFormats {
       }
       // The section's checksum is only verified at its end, and damage must not pass for another format.
       for (const format of found) this[format] ??= where;
+      for (const machine of machines) this.replayed.add(machine);
       return;
     }
     this.unknown ??= where;
@@ -85,6 +94,7 @@ export class FoundFormats {
 /** The members by which the first sections of snapshots differ. */
 interface MetadataRow {
   readonly protocol?: number;
+  readonly versions?: Head['versions'];
   readonly failures?: unknown;
   readonly skipped?: unknown;
   readonly mark?: { readonly pageBytes?: number; readonly latestMs?: number };

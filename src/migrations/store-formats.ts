@@ -43,8 +43,8 @@ async function addGroup(formats: FoundFormats, store: LogStore, group: GroupId):
   // `last` is also null if the newest record is damaged.
   const end = last === null ? Math.max(0, ...damage.map(({ instance }) => instance ?? 0)) : last.instance + 1;
   const stored = without([...detached, { first: firstKept, end }], holesIn(variables));
-  await addLog(formats, store, group, clipRanges(stored, { first: 0, end: replayed }), OLD_LOG_BYTES_MAX);
-  await addLog(formats, store, group, clipRanges(stored, { first: replayed, end }), Number.POSITIVE_INFINITY);
+  await addLog(formats, store, group, clipRanges(stored, { first: 0, end: replayed }), false);
+  await addLog(formats, store, group, clipRanges(stored, { first: replayed, end }), true);
   // Protocol 1 records the opening of a peer's store in a field of its own.
   const { peers = {} } = JSON.parse(variables.get(PEERS_VARIABLE) ?? '{}') as { peers?: Record<string, object> };
   if (Object.values(peers).some((peer) => !('opening' in peer)))
@@ -56,14 +56,15 @@ async function addLog(
   store: LogStore,
   group: GroupId,
   ranges: readonly InstanceRange[],
-  bytesMax: number,
+  isAfterCheckpoint: boolean,
 ): Promise<void> {
+  const bytesMax = isAfterCheckpoint ? Number.POSITIVE_INFINITY : OLD_LOG_BYTES_MAX;
   let bytes = 0;
   for (const { first, end } of ranges) {
     for (let next = first; next < end && bytes < bytesMax; ) {
       const records = await store.read(group, next, Math.min(READ_RECORDS, end - next), READ_BYTES);
       for (const { instance, value } of records) {
-        formats.addValue(nameOf(group), instance, value.bytes);
+        formats.addValue(nameOf(group), instance, value.bytes, isAfterCheckpoint);
         bytes += value.bytes.length;
       }
       next += Math.max(1, records.length);

@@ -4,9 +4,8 @@ import { register } from 'node:module';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { messageOf } from '../base/message-of.js';
-import type { StateMachine } from '../state/state-machine.js';
 import { ConfigError } from './config/parsers.js';
-import { type MachinesOption, machinesOf } from './machines.js';
+import { type AppMachinesOf, type MachinesOption, machinesOf } from './machines.js';
 
 /** `paxmesh` is this program in that file, wherever the file is. */
 const OWN_PACKAGE = `export const resolve = (name, context, next) =>
@@ -20,7 +19,7 @@ export async function loadMachines(
   file: string,
   groups: readonly string[],
   withinMs = LOAD_MS,
-): Promise<(group: string) => readonly StateMachine[]> {
+): Promise<AppMachinesOf> {
   register(`data:text/javascript,${encodeURIComponent(OWN_PACKAGE)}`);
   // Node.js ends the process with status 0 when nothing but the import is left, and the timer prevents that.
   let timer: NodeJS.Timeout | undefined;

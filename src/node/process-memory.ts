@@ -23,3 +23,9 @@ export function processMemory(stateBytesMax: number | null): Memory {
   // Only half, because a node that installs a checkpoint holds the old state and the new one at the same time.
   return { bytes, stateBytesMax: stateBytesMax ?? Math.max(MEGABYTE, Math.floor(bytes / 2 - ownBytes)) };
 }
+
+/** Returns the value of --max-old-space-size with which a state of this size can still grow by a fifth. */
+export function heapMegabytesFor(stateBytes: number): number {
+  const bytes = 1.2 * stateBytes;
+  return Math.ceil(Math.max(2 * (bytes + OWN_BYTES), bytes / (1 / 2 - OWN_SHARE)) / MEGABYTE);
+}

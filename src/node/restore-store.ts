@@ -15,7 +15,7 @@ import { checkPool, recordCluster } from './pool/new-record.js';
 export async function restoreStore(
   { node: id, store: address, pool, members, urlAdvertised, allowUnsafeStore: allowUnsafe }: Config,
   backup: AsyncIterable<Uint8Array>,
-  { erasure, ...options }: Pick<StoreOptions, 'disk'> & Pick<RestoreOptions, 'erasure'> = {},
+  { erasure, converted, ...options }: Pick<StoreOptions, 'disk'> & Pick<RestoreOptions, 'erasure' | 'converted'> = {},
 ): Promise<readonly RestoredGroup[]> {
   const store = await createStore(address, { node: id, allowUnsafe, preallocates: false, ...options });
   try {
@@ -32,6 +32,7 @@ export async function restoreStore(
       newGid: (group) => (group === MAIN ? gid : newGid()),
       nowMs: Date.now(),
       erasure,
+      converted,
     });
     // An interrupted restore may have written the values.
     if (erasure !== undefined && epoch > 1) await store.compact?.();

@@ -3,7 +3,7 @@ import { shellWord } from '../base/shell-word.js';
 import type { NodeId } from '../core/ids.js';
 import type { Membership } from '../core/membership.js';
 import { StoreUnusable } from '../engine/errors.js';
-import type { LogStore } from '../engine/log-store.js';
+import { type LogStore, protocolIn } from '../engine/log-store.js';
 import { MEMBERSHIP_VARIABLE } from '../engine/offline/new-cluster.js';
 import { FEATURES } from '../features/index.js';
 import { formatsOf } from '../migrations/store-formats.js';
@@ -11,17 +11,32 @@ import { ProtocolTooNew } from '../state/format/protocol.js';
 import { MAIN } from '../state/system/groups.js';
 import { directoryOf, type StoreCheck } from '../store/open-store.js';
 
+export interface CheckedApp {
+  /** The names of its machines from `defineMachine`. */
+  readonly defined: readonly string[];
+  /** The module with all its machines, or null if it has none. */
+  readonly file: string | null;
+}
+
 /** `stores` has the address of the store of `node`, and in a pool those of the other nodes. */
-export function storeCheck(node: NodeId, stores: ReadonlyMap<NodeId, string>): StoreCheck {
+export function storeCheck(node: NodeId, stores: ReadonlyMap<NodeId, string>, app?: CheckedApp): StoreCheck {
   return async (store, label) => {
     const formats = await formatsOf(store, FEATURES).catch((cause: unknown) => {
       throw cause instanceof ProtocolTooNew ? new StoreUnusable(cause.message, { cause }) : cause;
     });
-    if (formats.isCurrent) return;
     if (formats.refusal !== null) throw new StoreUnusable(`${label} ${formats.refusal}`);
-    const command = convertCommand(node, stores, await membersIn(store));
+    const unconverted = app?.defined.filter((name) => formats.replayed.has(name)) ?? [];
+    if (formats.isCurrent && unconverted.length === 0) return;
+    const problem = formats.isCurrent
+      ? `has the state of ${unconverted.length === 1 ? 'machine' : 'machines'} ${new Intl.ListFormat('en-GB').format(unconverted)} in protocol 1, and not in rows`
+      : 'has the format before protocol 1';
+    const hasSwitched = protocolIn(await store.variables(MAIN)) > 1;
+    const finish = hasSwitched
+      ? 'run the previous release until paxmesh status no longer says "converted to rows", or '
+      : '';
+    const command = convertCommand(node, stores, await membersIn(store), app?.file ?? null);
     throw new StoreUnusable(
-      `${label} has the format before protocol 1; stop all nodes, convert the cluster once, for one node only, and start that node with the new store and the others with empty ones: ${command}`,
+      `${label} ${problem}; ${finish}stop all nodes, convert the cluster once, for one node only, and start that node with the new store and the others with empty ones: ${command}`,
     );
   };
 }
@@ -33,7 +48,12 @@ async function membersIn(store: LogStore): Promise<readonly NodeId[]> {
 }
 
 /** Capital letters mark what only the operator knows: passwords, and where the stores of other nodes are. */
-function convertCommand(node: NodeId, stores: ReadonlyMap<NodeId, string>, members: readonly NodeId[]): string {
+function convertCommand(
+  node: NodeId,
+  stores: ReadonlyMap<NodeId, string>,
+  members: readonly NodeId[],
+  machines: string | null,
+): string {
   const directory = directoryOf(stores.get(node) ?? '');
   const sourceOf = (id: NodeId): string => {
     const address = stores.get(id);
@@ -44,7 +64,10 @@ function convertCommand(node: NodeId, stores: ReadonlyMap<NodeId, string>, membe
   const target =
     directory === null ? Array.from(stores.values(), renamed).join(',') : `embedded:${directory}-converted`;
   const sources = Array.from(new Set([node, ...stores.keys(), ...members]), (id) => ['--from', sourceOf(id)]);
-  return ['paxmesh', 'convert', '--node', node, ...sources.flat(), '--store', target].map(shellWord).join(' ');
+  const module = machines === null ? [] : ['--machines', machines];
+  return ['paxmesh', 'convert', '--node', node, ...module, ...sources.flat(), '--store', target]
+    .map(shellWord)
+    .join(' ');
 }
 
 function shownUrl(address: string): URL {

@@ -1,19 +1,9 @@
 // What the state and the engine know of the machines from `defineMachine`. The feature in src/features/machines implements it, and
 // docs/internals/machines.md tells how the parts work together.
 import type { InstanceId, Millis, NodeId } from '../core/ids.js';
-import type { ReadValue } from './format/batch.js';
 import type { Command } from './format/command.js';
 import type { RefusalCode } from './outcome.js';
-import type {
-  Applied,
-  Draft,
-  MachineState,
-  Moment,
-  QueryContext,
-  StateMachine,
-  Timer,
-  Timers,
-} from './state-machine.js';
+import type { Applied, Draft, MachineState, Moment, QueryContext, Timer, Timers } from './state-machine.js';
 
 /** The built-in machine that has the tables of all of them. Only the engine and an admin's repairs send it commands. */
 export const APP_MACHINES = '$machines';
@@ -115,10 +105,10 @@ export interface AppMachine extends MachineState {
   /** Returns whether a timer has found the disk full, and waits for space. */
   waitsForDisk(timer: Timer): boolean;
   /**
-   * Computes the next state, from `former` or else with `migrate`, and yields the commands that write it. In between it yields
-   * null, so that other work can run. Throws why it has failed.
+   * Computes the next state with `migrate`, and yields the commands that write it. In between it yields null, so that other work can
+   * run. Throws why it has failed.
    */
-  rewrite(rewrite: Rewrite, limits: RewriteLimits, former?: FormerState): Iterable<Draft | null>;
+  rewrite(rewrite: Rewrite, limits: RewriteLimits): Iterable<Draft | null>;
 }
 
 /** The indexes of one machine on this node. */
@@ -181,32 +171,4 @@ export interface RewriteLimits {
   readonly commandBytes: number;
   /** By how much the state can grow. */
   readonly memoryBytes: number;
-}
-
-export interface FormerState {
-  readonly version: number;
-  readonly state: object;
-  readonly timers: readonly Timer[];
-}
-
-/** Collects the signs that a replay of protocol 1 has other rules than the run that wrote the log. */
-export interface LogEvidence {
-  /** Called before each value of the replay is applied. */
-  inspect(instance: InstanceId, value: ReadValue): void;
-  /** Called when a record has shown that the state is right so far. */
-  confirmed(): void;
-  /** Returns the machines whose rules the log contradicts. `isOnlyOfProtocol1` says that no proposer had a later build. */
-  changed(isOnlyOfProtocol1: boolean): readonly string[];
-}
-
-/** Runs a machine's commands on every node, like a low-level machine, until its state is in rows. See migrations/protocol-1. */
-export interface FormerMachine extends StateMachine {
-  readonly contents: FormerState;
-  readonly stateVersion: number;
-  /** What keeps the state from being converted, or null. */
-  readonly problem: string | null;
-  /** Whether some of its events aren't in their streams yet. */
-  readonly hasBacklog: boolean;
-  /** Drops the state, because the rows have it. */
-  forget(): void;
 }

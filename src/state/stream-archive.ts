@@ -76,7 +76,6 @@ export interface Move {
   readonly dropped: readonly DroppedValue[];
   /** See format/stream-page.ts. It names the range, and can be empty. */
   readonly page: Uint8Array;
-  /** From protocol 2 on. */
   readonly correction?: Correction | undefined;
 }
 

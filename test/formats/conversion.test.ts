@@ -13,7 +13,7 @@ import { FEATURES } from '../../src/features/index.js';
 import type { Stream } from '../../src/features/streams/streams.js';
 import { FoundFormats } from '../../src/migrations/formats.js';
 import { RemovedFeatures } from '../../src/migrations/unnumbered/removed-features.js';
-import { convertInto, mustNotBeHalfConverted, planConversion } from '../../src/migrations/unnumbered/stores.js';
+import { convertInto, mustNotBeHalfConverted, planConversion } from '../../src/migrations/stores.js';
 import { readableBackup } from '../../src/node/readable-backup.js';
 import { PROPOSALS } from '../../src/state/format/batch.js';
 import { readLines } from '../../src/state/format/json-lines.js';

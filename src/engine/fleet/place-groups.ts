@@ -9,7 +9,6 @@
 import type { GroupId, Millis, NodeId } from '../../core/ids.js';
 import { withoutLeaving } from '../../core/membership.js';
 import { GROUPS } from '../../state/format/batch.js';
-import { WITH_ROWS } from '../../state/format/protocol.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import { type Assignment, idsOf, isPlaced, type MachineVersion, type PlacedGroup } from '../../state/system/groups.js';
 import type { GroupComponents } from '../group/group-components.js';
@@ -27,11 +26,10 @@ const BALANCE_MS = 10_000;
 /** Returns what this node knows about the servers now. Must be called with the components of `main`. */
 export function serversOf({
   clock,
-  replicated,
   reports,
   settings: { goneMs = GONE_MS },
   tracker,
-}: Pick<GroupComponents, 'clock' | 'replicated' | 'reports' | 'tracker'> & {
+}: Pick<GroupComponents, 'clock' | 'reports' | 'tracker'> & {
   readonly settings: Pick<GroupComponents['settings'], 'goneMs'>;
 }): Servers {
   // The groups move away from a server that is being removed, and `main` keeps it until then.
@@ -47,8 +45,7 @@ export function serversOf({
   // An app can have machines that only other groups get, so no server reports them in `main`. They're ignored here, and the
   // master of such a group checks them before it adds a member.
   const isInMain = (name: string) => main.members.some(({ id }) => (reports.versionOn(id, name) ?? 0) > 0);
-  const isInRows = (name: string) =>
-    replicated.protocol >= WITH_ROWS && main.members.some(({ id }) => reports.hasRules(id, name));
+  const isInRows = (name: string) => main.members.some(({ id }) => reports.hasRules(id, name));
   const up = main.members.flatMap((member) => (canVote(member) && presences.get(member.id) === 'up' ? member.id : []));
   const canRun = (ids: readonly NodeId[], { name, version }: MachineVersion) =>
     ids.some((id) => reports.hasRules(id, name, version));

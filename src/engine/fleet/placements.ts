@@ -396,8 +396,8 @@ export class Placements {
 
   get #servers(): Servers {
     const { clock, goneMs } = this.#node;
-    const { replicated, reports, tracker } = this.#main;
-    return serversOf({ clock, replicated, reports, settings: { goneMs }, tracker });
+    const { reports, tracker } = this.#main;
+    return serversOf({ clock, reports, settings: { goneMs }, tracker });
   }
 
   get #placed(): readonly PlacedGroup[] {

@@ -26,7 +26,6 @@ import { messageOf } from '../../base/message-of.js';
 import type { GroupId, NodeId } from '../../core/ids.js';
 import { memberOf } from '../../core/membership.js';
 import { SETTINGS } from '../../state/format/batch.js';
-import { WITH_SHARES } from '../../state/format/protocol.js';
 import type { ReplicatedState } from '../../state/replicated-state.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import type { Share } from '../../state/system/settings.js';
@@ -93,7 +92,7 @@ export class StoreShares {
     this.#applied = shares;
 
     this.#storeBytes = Math.max(this.#storeBytes, storeBytesOf(store));
-    if (this.#isProposing || replicated.protocol < WITH_SHARES || !hasAllGroups()) return;
+    if (this.#isProposing || !hasAllGroups()) return;
     if (memberOf(tracker.current, self) === undefined) return;
     const present = shares?.find(({ node }) => node === self)?.keepBytes ?? null;
     const sizes = Array.from(groups.values(), (group) => sharedBytesOf(group.replicated, present ?? Infinity));

@@ -1,14 +1,13 @@
-// Begins and runs the rewrites of machines from `defineMachine`: `migrate` at the switch to a new version, and the conversion of a
-// state from protocol 1. features/machines/rewrites.ts has their steps in the log.
+// Begins and runs the rewrites of machines from `defineMachine`, which call `migrate` at the switch to a new version.
+// features/machines/rewrites.ts has their steps in the log.
 //
-// A switch begins with the first command or timer for which the new version is due, and a conversion as soon as the cluster has
-// protocol 2. The node that begins it names the process that computes the new state, and that process sends the rows as ordinary
-// proposals. The machine's commands stay in their queues until the last of those (proposals/app-routes.ts).
+// A switch begins with the first command or timer for which the new version is due. The node that begins it names the process that
+// computes the new state, and that process sends the rows as ordinary proposals. The machine's commands stay in their queues until the
+// last of those (proposals/app-routes.ts).
 import { messageOf } from '../../base/message-of.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';
-import type { AppMachines, FormerMachine, Rewrite } from '../../state/app-machines.js';
-import { WITH_ROWS } from '../../state/format/protocol.js';
+import type { AppMachines, Rewrite } from '../../state/app-machines.js';
 import { type Draft, WrongReturn } from '../../state/state-machine.js';
 import { nullIfRefused, PaxmeshError } from '../errors.js';
 import { VALUE_BYTES_MAX } from '../limits.js';
@@ -36,7 +35,6 @@ interface Uses
   > {
   readonly code: AppCode;
   readonly health: GroupHealth;
-  readonly isMaster: () => boolean;
   readonly machineFailed: MachineFailed;
   readonly submit: (draft: Draft) => Promise<unknown>;
 }
@@ -44,8 +42,6 @@ interface Uses
 /** The runner shows that it's alive at this interval. */
 const REPORT_MS: Millis = 1000;
 const RETRY_MS: Millis = 100;
-/** The events of protocol 1 must be appended before the conversion ends, or later ones could overtake them. */
-const BACKLOG_MS_MAX: Millis = 10_000;
 const STEP_MICROS = 2;
 
 /** Thrown if the rewrite has been given up on, or this node can't continue. */
@@ -83,9 +79,9 @@ export class AppRewrites {
     return version > used && this.#begin(machine, used, version);
   }
 
-  /** Called when the state or the master may have changed. */
+  /** Starts the rewrites that name this process. Called when the state may have changed. */
   consider(): void {
-    const { code, health, isMaster, replicated, reports } = this.#group;
+    const { code, health, replicated } = this.#group;
     const { apps } = replicated.features;
     if (apps === undefined || apps.code.size === 0 || !health.isRunning) return;
     for (const [machine, { rewrite }] of apps.heads) {
@@ -97,12 +93,6 @@ export class AppRewrites {
         continue;
       this.#started.set(machine, rewrite.id);
       this.#run(machine, rewrite, apps).catch(this.#group.fatal);
-    }
-    if (replicated.metadata.versions.size === 0 || !isMaster()) return;
-    for (const former of replicated.unconverted) {
-      const isDue =
-        !apps.heads.get(former.name)?.rewrite && reports.nextProtocol >= WITH_ROWS && former.problem === null;
-      if (isDue) this.#begin(former.name, former.stateVersion, former.stateVersion);
     }
   }
 
@@ -138,8 +128,7 @@ export class AppRewrites {
   }
 
   async #run(machine: string, rewrite: Rewrite, apps: AppMachines): Promise<void> {
-    const { budget, capabilities, clock, machineFailed, memory, replicated, submit, trace } = this.#group;
-    const former = replicated.unconverted.find(({ name }) => name === machine);
+    const { budget, capabilities, clock, machineFailed, memory, submit, trace } = this.#group;
     let reportedAt = clock.now();
     const send = async (draft: Draft): Promise<void> => {
       await this.#send(draft, () => this.#mustContinue(machine, rewrite, apps));
@@ -152,36 +141,22 @@ export class AppRewrites {
     };
     try {
       await pause(sleep(clock, 0));
-      if (former !== undefined) await this.#awaitBacklog(former, pause);
-      // A converted state only changes its form, and its memory was never reported.
-      const limits = { commandBytes: capabilities.valueBytesMax, memoryBytes: former ? Infinity : memory.freeBytes };
-      for (const draft of apps.code.get(machine)?.rewrite(rewrite, limits, former?.contents) ?? []) {
+      const limits = { commandBytes: capabilities.valueBytesMax, memoryBytes: memory.freeBytes };
+      for (const draft of apps.code.get(machine)?.rewrite(rewrite, limits) ?? []) {
         if (draft !== null) await send(draft);
         else if (budget.isOver) await pause(budget.next());
         budget.spend(STEP_MICROS);
       }
-      trace({
-        name: former ? 'machine-converted' : 'machine-migrated',
-        level: 'info',
-        fields: { machine, version: rewrite.version },
-      });
+      trace({ name: 'machine-migrated', level: 'info', fields: { machine, version: rewrite.version } });
     } catch (error) {
       if (error instanceof InvariantBroken) throw error;
       if (error instanceof Ended) return;
-      machineFailed({ machine, member: former ? 'conversion' : 'migrate' }, error);
+      machineFailed({ machine, member: 'migrate' }, error);
       const reason =
         error instanceof WrongReturn || error instanceof PaxmeshError
           ? messageOf(error)
           : `migrate has thrown ${String(error)}`;
       await this.#propose(() => submit(apps.report(machine, rewrite, reason)));
-    }
-  }
-
-  async #awaitBacklog(former: FormerMachine, pause: (waiting: Promise<unknown>) => Promise<void>): Promise<void> {
-    const { clock } = this.#group;
-    for (const until = clock.now() + BACKLOG_MS_MAX; former.hasBacklog; await pause(sleep(clock, RETRY_MS))) {
-      if (clock.now() > until)
-        throw new WrongReturn('its events are not in their streams yet; check that the disks have space');
     }
   }
 

@@ -14,7 +14,7 @@ import { CHECKSUM_START } from '../../core/checksum.js';
 import type { Entry } from '../../core/effects.js';
 import type { InstanceId, Millis } from '../../core/ids.js';
 import { InvariantBroken } from '../../core/invariant.js';
-import { batchTimeMs, checkChosen, protocolOf, type ReadValue } from '../../state/format/batch.js';
+import { batchTimeMs, checkChosen, protocolOf } from '../../state/format/batch.js';
 import { mustKnow, ProtocolTooNew } from '../../state/format/protocol.js';
 import { OldRuleMissing } from '../../state/state-machine.js';
 import { cannotDecode } from '../errors.js';
@@ -40,9 +40,7 @@ type Uses = Pick<
 
 /** See guards/replay-check.ts. */
 interface ReplayCheck {
-  inspect(instance: InstanceId, value: ReadValue): void;
   compare(entry: Entry): string | null;
-  compareWithLog(): string | null;
   applied(entry: Entry, isLate: boolean): void;
 }
 
@@ -155,12 +153,6 @@ export class Applier {
     }
   }
 
-  /** Called when the stored log has been applied. Halts the group if that log contradicts the replay. */
-  checkReplay(): void {
-    const change = this.#isHaltFinal ? null : this.#group.replayCheck.compareWithLog();
-    if (change !== null) this.#haltFinally(this.applied, change);
-  }
-
   /** Called when a checkpoint has replaced the state. `checksum` covers the log up to the checkpoint's instance. */
   installed(checksum: number): void {
     this.#checksum = checksum;
@@ -179,7 +171,6 @@ export class Applier {
     const { instance } = entry;
     const { replayCheck, replicated } = this.#group;
     const value = replicated.read(entry.value.bytes);
-    replayCheck.inspect(instance, value);
     const outcomes = replicated.apply(instance, value);
     this.#checksum = entry.checksum;
     const change = replayCheck.compare(entry);

@@ -1,7 +1,6 @@
 // A proxy through which an app in this process uses a group that only other nodes host. Asynchronous methods are forwarded to a
 // host. Synchronous ones, such as `status`, answer from the views that came with a host's last reply, so they can be out of date.
 import type { InstanceId, Millis } from '../../core/ids.js';
-import { copyOf } from '../../state/copies.js';
 import type { GroupApi, ProgramGroup } from '../api.js';
 import { PaxmeshError } from '../errors.js';
 import { type GroupHosts, withoutSelfFlag } from '../fleet/group-hosts.js';
@@ -24,7 +23,7 @@ interface Snapshot {
   readonly retention: RetentionView | null;
 }
 
-type Component = 'proposals' | 'machines' | 'members' | 'master' | 'checkpoints';
+type Component = 'members' | 'master' | 'checkpoints';
 
 interface GroupCall {
   readonly name: string;
@@ -37,7 +36,7 @@ interface GroupCall {
 interface GroupAnswer {
   readonly result: unknown;
   readonly applied: InstanceId;
-  readonly snapshot: Snapshot | null;
+  readonly snapshot: Snapshot;
 }
 
 /** Serves the calls of RemoteGroups on other nodes. `find` returns a group if this node answers for it. */
@@ -50,9 +49,7 @@ export function serveGroups(calls: Calls, find: (name: string) => GroupApi | und
     const [component, called = '', args = []] = method ?? [];
     const methods =
       component && (group[component] as unknown as Record<string, (...args: readonly unknown[]) => unknown>);
-    // A query's result can refer to the machine's state, so it must be copied before the next command changes that.
-    const result = await methods?.[called]?.(...args, ...(component === 'machines' ? [copyOf] : []));
-    if (component === 'proposals' || component === 'machines') return { result, applied: log.applied, snapshot: null };
+    const result = await methods?.[called]?.(...args);
     const snapshot: Snapshot = {
       status: group.status(),
       members: members.list(),
@@ -65,8 +62,6 @@ export function serveGroups(calls: Calls, find: (name: string) => GroupApi | und
 }
 
 export class RemoteGroup implements ProgramGroup {
-  readonly proposals: ProgramGroup['proposals'];
-  readonly machines: ProgramGroup['machines'];
   readonly log: ProgramGroup['log'];
   readonly members: ProgramGroup['members'];
   readonly master: ProgramGroup['master'];
@@ -92,15 +87,10 @@ export class RemoteGroup implements ProgramGroup {
     const remoteMasterMethod = (name: string) => {
       return async (...args: unknown[]) => withoutSelfFlag((await this.#call(['master', name, args])) as MasterView);
     };
-    this.proposals = remote('proposals', 'submit');
-    this.machines = {
-      query: (machine, query, options) => this.#call(['machines', 'query', [machine, query, options]]) as never,
-    };
     this.log = {
       get applied() {
         return group.#applied;
       },
-      usedAt: () => this.#applied,
       waitUntil: (holds, waitMs, signal) => this.#waitUntil(holds, waitMs, signal),
     };
     this.members = {
@@ -174,13 +164,11 @@ export class RemoteGroup implements ProgramGroup {
   async #call(method: GroupCall['method'], waitMs = 0): Promise<unknown> {
     const name = this.#name;
     const call: GroupCall = { name, method, after: this.#applied, waitMs };
-    const mayWrite = method !== null && method[0] !== 'machines';
     try {
       const host = await this.#hosts.find(name);
-      const { result, applied, snapshot } = await this.#calls.call<GroupAnswer>(host, SERVICE, call, mayWrite);
+      const { result, applied, snapshot } = await this.#calls.call<GroupAnswer>(host, SERVICE, call, method !== null);
       // Answers can arrive out of order, so an older snapshot must not replace a newer one.
-      if (snapshot !== null && snapshot.status.applied >= (this.#lastSnapshot?.status.applied ?? -1))
-        this.#lastSnapshot = snapshot;
+      if (snapshot.status.applied >= (this.#lastSnapshot?.status.applied ?? -1)) this.#lastSnapshot = snapshot;
       this.#applied = Math.max(this.#applied, applied);
       return result;
     } catch (error) {

@@ -242,7 +242,7 @@ export class ClusterStatus {
       protocol: protocol(),
       uptimeMs: Math.floor(clock.now() - this.#startedAt),
       eventLoopDelayMs: eventLoop?.longestMs ?? null,
-      eventLoop: eventLoop?.view,
+      eventLoop: eventLoop?.view ?? null,
       declinesLeases: declinesLeases(),
       state: memory.stateSize,
       ...(group.id === MAIN && { scrub: this.#options.scrub() }),

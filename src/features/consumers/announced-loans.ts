@@ -31,7 +31,6 @@ import type { FastifyBaseLogger } from 'fastify';
 import type { Millis } from '../../core/ids.js';
 import type { GroupApi } from '../../engine/api.js';
 import { PaxmeshError } from '../../engine/errors.js';
-import { WITH_ANNOUNCED_LOANS } from '../../state/format/protocol.js';
 import { jsonDraft } from '../../state/state-machine.js';
 import type { Page } from '../../state/tables/entries.js';
 import type { Batch } from './batches.js';
@@ -79,8 +78,7 @@ export class AnnouncedLoans {
   async announceIfDoubtful(loan: Loan, batch: Batch, cursor: string, lendMs: Millis): Promise<void> {
     const { partition, borrower } = loan;
     const isDoubtful = this.isDoubtful(partition);
-    if (!isDoubtful || borrower.id === null || batch.first === null || this.#group.protocol < WITH_ANNOUNCED_LOANS)
-      return;
+    if (!isDoubtful || borrower.id === null || batch.first === null) return;
     const { id, worker } = borrower;
     // The next lender can't know what else the process got after this commit.
     const isShared = worker !== null && !loan.isExclusive;

@@ -14,8 +14,6 @@
 // 4. The command that fails a timer also postpones it. Otherwise it would be due again immediately.
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import type { Millis } from '../../core/ids.js';
-import { call, commandIn, typeProblem } from '../../definitions/handlers.js';
-import { accepted, checkNumbers, draftOfAccepted } from '../../definitions/schema.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import { type AppApplied, type AppContext, RunLater } from '../../state/app-machines.js';
 import type { FeatureContext } from '../../state/built-in-machine.js';
@@ -32,12 +30,14 @@ import {
 } from '../../state/state-machine.js';
 import { STREAM } from '../../state/stream-values.js';
 import { Effects } from './effects.js';
+import { call, commandIn, typeProblem } from './handlers.js';
 import { checkIndexKeys } from './indexes/keys.js';
 import { explained, type MachineHost, type Saved } from './machine-host.js';
 import type { Overlays } from './objects/overlay.js';
 import { Session } from './objects/session.js';
 import { lengthOfStored } from './rows/stored-value.js';
 import type { Rules } from './rules.js';
+import { accepted, checkNumbers, draftOfAccepted } from './schema.js';
 import { Attempts, mustLeaveNoPromise, runLimited } from './time-limit.js';
 import type { MachineTimers } from './timers.js';
 

@@ -1,15 +1,12 @@
 // One definition of `defineMachine`, as the engine sees it.
 import { isPaxmeshError } from '../../../packages/client/src/errors.js';
 import type { Millis } from '../../core/ids.js';
-import { call, commandIn } from '../../definitions/handlers.js';
-import { accepted, invalid, queryError, queryHandlers } from '../../definitions/schema.js';
 import { PaxmeshError } from '../../engine/errors.js';
 import {
   type AppApplied,
   type AppContext,
   type AppIndexes,
   type AppMachine,
-  type FormerState,
   IndexNotReady,
   type QueryWatcher,
   type Rewrite,
@@ -29,12 +26,14 @@ import {
   WrongReturn,
 } from '../../state/state-machine.js';
 import { MachineCommands } from './commands.js';
+import { call, commandIn } from './handlers.js';
 import { explained, type MachineHost } from './machine-host.js';
 import { Reads } from './objects/reads.js';
 import { Session } from './objects/session.js';
 import { rewriteSteps } from './rewrite-steps.js';
 import { migrateMsFor } from './rewrites.js';
 import type { Rules } from './rules.js';
+import { accepted, invalid, queryError, queryHandlers } from './schema.js';
 import { Attempts, mustLeaveNoPromise, runLimited } from './time-limit.js';
 import { MachineTimers } from './timers.js';
 
@@ -183,18 +182,17 @@ export class DefinedMachine implements AppMachine {
     throw new PaxmeshError('too-much-work', `the query of machine ${name} ${attempts.excess}; ${advice}`);
   }
 
-  *rewrite(rewrite: Rewrite, limits: RewriteLimits, former?: FormerState): Generator<Draft | null> {
+  *rewrite(rewrite: Rewrite, limits: RewriteLimits): Generator<Draft | null> {
     const { host } = this;
     const overlays = host.overlays();
-    if (former !== undefined) host.createTables(overlays);
-    else host.complete(overlays, this.#rules(host.used));
+    host.complete(overlays, this.#rules(host.used));
     const session = new Session(overlays, host);
     session.canWait = false;
-    const { fields: declared } = this.#rules(rewrite.version);
-    const next = former === undefined ? { state: this.#migrated(session, rewrite.version) } : former;
+    const { fields } = this.#rules(rewrite.version);
+    const state = this.#migrated(session, rewrite.version);
     yield* rewriteSteps(
       session,
-      { ...next, declared, check: (table, row) => host.checkSize(session, table, row) },
+      { state, fields, check: (table, row) => host.checkSize(session, table, row) },
       rewrite,
       limits,
     );

@@ -7,9 +7,9 @@ import { checkMetadata } from '../../../packages/client/src/metadata.js';
 import { checkOptions } from '../../../packages/client/src/options.js';
 import { stringifyForMachine, stringifyJson } from '../../../packages/client/src/stringify-json.js';
 import { BadCommand, keyText, optional, TTL_MS_MAX, ttlMs, utf8 } from '../../base/checks.js';
-import { type AnyHandlers, typeProblem } from '../../definitions/handlers.js';
 import { type MachineContext, type Moment, type Timer, WrongReturn } from '../../state/state-machine.js';
 import type { NewStreamValue } from '../../state/stream-values.js';
+import { type AnyHandlers, typeProblem } from './handlers.js';
 import type { Session } from './objects/session.js';
 import type { TimerRow } from './rows/timer-table.js';
 

@@ -18,7 +18,7 @@ import type { MachineHooks } from './machine-host.js';
 import { Machines } from './machines.js';
 import { rulesOf } from './rules.js';
 
-export { versionsOf } from '../../definitions/handlers.js';
+export { versionsOf } from './handlers.js';
 export { problemOf } from './rules.js';
 export type { MachineHooks };
 

@@ -93,7 +93,10 @@ export class MachineHost implements Host {
       this.#completeFields = declared;
       return null;
     }
-    if (used === 0) this.createTables(overlays);
+    if (used === 0) {
+      const [fields, shared, timers] = [overlays.create().id, overlays.create().id, overlays.create().id];
+      overlays.layout = { ...overlays.layout, fields, shared, timers };
+    }
     overlays.layout = { ...overlays.layout, version, declared: [...declared, ...missing] };
     const [session, initial] = [new Session(overlays, this), definition.initial()];
     if (used === 0) finish(session.assign(initial));
@@ -101,11 +104,6 @@ export class MachineHost implements Host {
       for (const field of missing)
         if (session.fields.row(field) === undefined) session.fields.set(field, initial[field]);
     return this.save(session);
-  }
-
-  createTables(overlays: Overlays): void {
-    const [fields, shared, timers] = [overlays.create().id, overlays.create().id, overlays.create().id];
-    overlays.layout = { ...overlays.layout, fields, shared, timers };
   }
 
   /** Throws WrongReturn. */

@@ -1,13 +1,13 @@
 // The built-in machine `$machines`. It has the tables of all machines from `defineMachine`, with or without their code.
 import { crc32 } from 'node:zlib';
 import type { Millis } from '../../core/ids.js';
-import { commandIn } from '../../definitions/handlers.js';
 import type { AppHead, AppMachines, Doubt, DoubtContext, Process, Rewrite } from '../../state/app-machines.js';
 import type { FeatureContext, TimedMachine, WriteContext } from '../../state/built-in-machine.js';
 import type { Command } from '../../state/format/command.js';
 import { type Applied, type Draft, jsonDraft, type Timers } from '../../state/state-machine.js';
 import { Announcements } from './announcements.js';
 import { DefinedMachine } from './defined-machine.js';
+import { commandIn } from './handlers.js';
 import { type Inspection, Inspector } from './inspect/inspector.js';
 import { isRepair, type RepairCommand, repair } from './inspect/repairs.js';
 import { type MachineHooks, MachineHost } from './machine-host.js';
@@ -30,26 +30,26 @@ const REASON_LENGTH_MAX = 500;
 export class Machines implements TimedMachine<EngineCommand>, AppMachines {
   readonly code: ReadonlyMap<string, DefinedMachine>;
   readonly apps: AppMachines = this;
+  readonly catalog: Catalog;
   readonly #group: FeatureContext;
-  readonly #catalog: Catalog;
   readonly #rewrites: Rewrites;
   readonly #announcements: Announcements;
 
   constructor(group: FeatureContext, definitions: readonly ReadonlyMap<number, Rules>[], hooks: MachineHooks) {
     this.#group = group;
-    this.#catalog = new Catalog(group.tables);
-    this.#rewrites = new Rewrites(this.#catalog);
+    this.catalog = new Catalog(group.tables);
+    this.#rewrites = new Rewrites(this.catalog);
     this.#announcements = new Announcements(group.tables);
-    const hosts = definitions.map((rules) => new MachineHost(rules, this.#catalog, group, hooks));
+    const hosts = definitions.map((rules) => new MachineHost(rules, this.catalog, group, hooks));
     this.code = new Map(hosts.map((host) => [host.name, new DefinedMachine(host, group)]));
   }
 
   get heads(): ReadonlyMap<string, AppHead> {
-    return this.#catalog.heads;
+    return this.catalog.heads;
   }
 
   timersOf(machine: string): Timers | undefined {
-    return this.#catalog.findTimers(machine)?.lists;
+    return this.catalog.findTimers(machine)?.lists;
   }
 
   doubtOf(command: Command, context: DoubtContext): Doubt | null {
@@ -73,7 +73,7 @@ export class Machines implements TimedMachine<EngineCommand>, AppMachines {
     return draftOf({
       op: 'begin',
       machine,
-      from: this.#catalog.headOf(machine).version,
+      from: this.catalog.headOf(machine).version,
       version,
       runner: { node, epoch },
     });
@@ -104,7 +104,7 @@ export class Machines implements TimedMachine<EngineCommand>, AppMachines {
   run(command: EngineCommand, context: WriteContext): Applied {
     // The engine bounds these commands by their size, and can't split them further.
     this.#group.tables.work.end();
-    if (isRepair(command)) return repair(this.#catalog, command);
+    if (isRepair(command)) return repair(this.catalog, command);
     if (command.op !== 'announce') return this.#rewrites.run(command, context);
     this.#announcements.update(command.process, command.added, command.done, context.instance);
     return { result: null };
@@ -117,7 +117,7 @@ export class Machines implements TimedMachine<EngineCommand>, AppMachines {
 
   query(query: unknown, _: Millis, nowMs: Millis): unknown {
     if (typeof query !== 'function') return null;
-    return (query as Inspection<unknown>)(new Inspector(this.#catalog, this.code), nowMs);
+    return (query as Inspection<unknown>)(new Inspector(this.catalog, this.code), nowMs);
   }
 
   get nextExpiryMs(): Millis | null {

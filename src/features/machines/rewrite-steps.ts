@@ -1,6 +1,6 @@
 // The runner's side of a rewrite (rewrites.ts): it saves the new state into overlays, and cuts those into commands.
 import type { Rewrite, RewriteLimits } from '../../state/app-machines.js';
-import { type Draft, jsonDraft, type Timer, WrongReturn } from '../../state/state-machine.js';
+import { type Draft, jsonDraft, WrongReturn } from '../../state/state-machine.js';
 import { Size } from '../../state/tables/row-format.js';
 import type { Overlay } from './objects/overlay.js';
 import { save } from './objects/save.js';
@@ -9,7 +9,6 @@ import type { NewRow, WriteCommand } from './rewrites.js';
 import type { Layout } from './rows/catalog.js';
 import { ROWS, type Row } from './rows/row-table.js';
 import { lengthOfStored, measureStored, tableTagOf } from './rows/stored-value.js';
-import type { TimerRow } from './rows/timer-table.js';
 
 /** Each command pays for all of a row that it reads, so beyond this, it could hardly end within its time limit. */
 export const ROW_LENGTH_MAX = 16 * 1024 * 1024;
@@ -21,11 +20,10 @@ const MEGABYTE = 1024 * 1024;
 
 export interface NextState {
   readonly state: object;
-  readonly declared: readonly string[];
+  /** The fields of the new version's `initial`. */
+  readonly fields: readonly string[];
   /** Called for each row that is written. */
   readonly check: (table: number, row: Row) => void;
-  /** Absent if the machine keeps its timers. */
-  readonly timers?: readonly Timer[];
 }
 
 /** The tables of the new state that must be written, with their new numbers, and the numbers of those that it no longer has. */
@@ -57,15 +55,12 @@ export function* rewriteSteps(
       yield slices.added(name.length + lengthOfStored(value));
     }
   }
-  const timers = next.timers === undefined ? overlays.layout.timers : overlays.create().id;
-  for (const { name, clock, atMs, json } of next.timers ?? []) {
-    slices.timers.push([timers, { name, clock, atMs, json, failures: 0, crashes: 0 }]);
-    yield slices.added(name.length + json.length);
-  }
-  const { isWhole, lastTable } = overlays.layout;
+  const { isWhole, lastTable, timers } = overlays.layout;
+  // A field of `initial` that `migrate` has left out arrives with the next command, as after any deploy.
+  const declared = Array.from(fields.overlay, ({ name }) => name).filter((name) => next.fields.includes(name));
   const idOf = (overlay: Overlay): number => written.get(overlay) ?? overlay.id;
   const layout: Layout = {
-    ...{ version: rewrite.version, isWhole, declared: next.declared },
+    ...{ version: rewrite.version, isWhole, declared },
     ...{ fields: idOf(fields.overlay), shared: idOf(shared.overlay), timers, lastTable },
   };
   yield slices.take({ layout, dropped });
@@ -114,7 +109,6 @@ function measure({ name, value }: Row, size: Size, field: string, session: Sessi
 class Slices {
   tables: number[] = [];
   rows: NewRow[] = [];
-  timers: [table: number, timer: TimerRow][] = [];
   readonly #head: Pick<WriteCommand, 'op' | 'machine' | 'id'>;
   readonly #bytesMax: number;
   #bytes = 0;
@@ -124,15 +118,15 @@ class Slices {
     this.#bytesMax = bytesMax;
   }
 
-  /** Counts a row or a timer, and returns the command if it's full. */
+  /** Counts a row, and returns the command if it's full. */
   added(length: number): Draft | null {
     this.#bytes += ROW_OVERHEAD + length;
-    return this.#bytes >= this.#bytesMax || this.rows.length + this.timers.length >= SLICE_ROWS ? this.take() : null;
+    return this.#bytes >= this.#bytesMax || this.rows.length >= SLICE_ROWS ? this.take() : null;
   }
 
   take(end?: WriteCommand['end']): Draft {
-    const { tables, rows, timers } = this;
-    [this.tables, this.rows, this.timers, this.#bytes] = [[], [], [], 0];
-    return jsonDraft({ ...this.#head, tables, rows, timers, end });
+    const { tables, rows } = this;
+    [this.tables, this.rows, this.#bytes] = [[], [], 0];
+    return jsonDraft({ ...this.#head, tables, rows, end });
   }
 }

@@ -1,4 +1,4 @@
-// The log's side of a rewrite, which replaces a machine's whole state: with the result of `migrate`, or with the objects of protocol 1.
+// The log's side of a rewrite, which replaces a machine's whole state with the result of `migrate`.
 //
 //   begin     names the process that computes the new state. From here on, the machine's commands and timers wait
 //   write     adds rows to tables with new numbers, which nothing refers to yet. The last one also switches the head to them,
@@ -11,9 +11,8 @@ import type { InstanceId, Millis } from '../../core/ids.js';
 import type { Process } from '../../state/app-machines.js';
 import type { WriteContext } from '../../state/built-in-machine.js';
 import type { Applied } from '../../state/state-machine.js';
-import { type Catalog, type Head, type Layout, rowsKind, timersKind } from './rows/catalog.js';
+import { type Catalog, type Head, type Layout, rowsKind } from './rows/catalog.js';
 import type { Stored } from './rows/stored-value.js';
-import type { TimerRow } from './rows/timer-table.js';
 import { LIMIT_MS } from './time-limit.js';
 
 export type NewRow = readonly [table: number, name: string, value: Stored, order: number, holders: number];
@@ -23,7 +22,6 @@ export interface WriteCommand {
   readonly machine: string;
   readonly id: InstanceId;
   readonly rows?: readonly NewRow[];
-  readonly timers?: readonly (readonly [table: number, timer: TimerRow])[];
   /** The numbers of new tables of rows, which may stay empty. */
   readonly tables?: readonly number[];
   readonly end?: { readonly layout: Layout; readonly dropped: readonly number[] };
@@ -92,7 +90,7 @@ export class Rewrites {
     return { result: null };
   }
 
-  #write(head: Head, { rows = [], timers = [], tables = [], end }: WriteCommand): void {
+  #write(head: Head, { rows = [], tables = [], end }: WriteCommand): void {
     const catalog = this.#catalog;
     let { name: machine, lastTable } = head;
     for (const id of tables) {
@@ -101,13 +99,7 @@ export class Rewrites {
     }
     for (const [id, name, value, order, holders] of rows)
       catalog.rows(machine, id).table.set(name, { name, value, order, holders });
-    for (const [id, timer] of timers) {
-      catalog.register(timersKind(machine, id));
-      catalog.timers(machine, id).table.set(timer.name, timer);
-      lastTable = Math.max(lastTable, id);
-    }
     if (end === undefined) return void catalog.setHead({ ...head, lastTable });
-    catalog.register(timersKind(machine, end.layout.timers));
     for (const id of end.dropped) catalog.drop(rowsKind(machine, id));
     catalog.setHead({ ...end.layout, name: machine, rewrite: null, failure: null });
   }
@@ -115,8 +107,7 @@ export class Rewrites {
   #fail(head: Head, reason: string, isCrash: boolean, timeMs: Millis): void {
     const { name, lastTable, failure } = head;
     const { node, epoch, version, afterTable } = head.rewrite as NonNullable<Head['rewrite']>;
-    for (let id = afterTable + 1; id <= lastTable; id++)
-      for (const kindOf of [rowsKind, timersKind]) this.#catalog.drop(kindOf(name, id));
+    for (let id = afterTable + 1; id <= lastTable; id++) this.#catalog.drop(rowsKind(name, id));
     const count = failure?.version === version && failure.isCrash === isCrash ? failure.count + 1 : 1;
     const retryAtMs = timeMs + Math.min(RETRY_MS[isCrash ? 'crash' : 'error'] * 4 ** (count - 1), RETRY_MS_MAX);
     this.#catalog.setHead({

@@ -2,7 +2,7 @@
 import type { AnyIndex } from '../../../packages/client/src/define-index.js';
 import { type AnyMachine, isDefinition } from '../../../packages/client/src/define-machine.js';
 import { messageOf } from '../../base/message-of.js';
-import { versionsOf } from '../../definitions/handlers.js';
+import { versionsOf } from './handlers.js';
 import { encode, typeOf } from './objects/encoder.js';
 import { WHOLE } from './rows/catalog.js';
 

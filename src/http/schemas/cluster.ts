@@ -34,7 +34,7 @@ const EventLoop = Type.Object(
     isBusy: Type.Boolean({ description: 'Whether it has often been late for over a minute' }),
     isEmbedded: Type.Boolean({ description: 'Whether the node shares it with an app' }),
   },
-  { description: 'The event loop of the process. Null if the node runs an earlier release' },
+  { description: 'The event loop of the process' },
 );
 
 export const Cluster = Type.Object(

@@ -1,5 +1,5 @@
 // Finds edited rules in the replay of a log that commit 260645b4 wrote. That build only recorded its outcomes at a clean stop
-// (engine/group/guards/replay-check.ts), but its proposers left traces of their state in the values that they built:
+// (engine/group/guards/run-records.ts), but its proposers left traces of their state in the values that they built:
 //
 //   the value has                                  so the proposer had                    an edit shows as
 //   the removal of a row from the outbox           that row, and no older one             a missing row, or a skipped one
@@ -12,10 +12,8 @@
 // A waiting row only counts if later writes have needed more space than its events, which rules out a full disk. It also doesn't count
 // once a later build is proposing, because that appends events a little later.
 import type { InstanceId } from '../../core/ids.js';
-import type { LogEvidence } from '../../state/app-machines.js';
 import type { ReadValue } from '../../state/format/batch.js';
 import { type Command, isInternal } from '../../state/format/command.js';
-import { WITH_ROWS } from '../../state/format/protocol.js';
 import { LOG } from '../../state/log.js';
 import { STREAM } from '../../state/stream-values.js';
 import type { ObjectMachine } from './object-machine.js';
@@ -24,7 +22,7 @@ import { bytesOf, type CommandEvents, type Outbox, removedBy } from './outbox.js
 /** Writes that were accepted before the disk became full can still fill an instance or two. */
 const WAITED_INSTANCES = 3;
 
-export class OutboxEvidence implements LogEvidence {
+export class OutboxEvidence {
   readonly #machines: ReadonlyMap<string, ObjectMachine>;
   readonly #outbox: () => Outbox;
   /** The machines that have had a command since the state was last known to be right. */
@@ -41,8 +39,9 @@ export class OutboxEvidence implements LogEvidence {
     this.#outbox = outbox;
   }
 
+  /** Called before each value of the replay is applied. */
   inspect(instance: InstanceId, value: ReadValue): void {
-    if (value.protocol >= WITH_ROWS || this.#machines.size === 0) return;
+    if (value.protocol > 1 || this.#machines.size === 0) return;
     this.#from ??= instance;
     const { oldest } = this.#outbox();
     if (oldest !== this.#waiting?.row) this.#waiting = oldest ? { row: oldest, instances: 0, bytes: 0 } : null;
@@ -71,12 +70,13 @@ export class OutboxEvidence implements LogEvidence {
     }
   }
 
-  /** Records don't cover the outbox, so its rows stay suspect. */
+  /** Called when a record has shown that the state is right so far. Records don't cover the outbox, so its rows stay suspect. */
   confirmed(): void {
     this.#ran.clear();
     this.#changed.clear();
   }
 
+  /** Returns the machines whose rules the log contradicts. `isOnlyOfProtocol1` says that no proposer had a later build. */
   changed(isOnlyOfProtocol1: boolean): readonly string[] {
     const changed = new Set(this.#changed);
     for (const row of this.#outbox().rows) {

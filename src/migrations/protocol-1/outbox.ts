@@ -4,24 +4,28 @@
 //   instance 8   {"op":"due"}     the proposer has run this like any command of a feature. The log gets the oldest events as values
 //                                 of their streams, together with the removal of their rows, so each is appended exactly once
 //
-// A full outbox made machines refuse their commands, so a replay depends on these limits.
+// A full outbox made machines refuse their commands, so a replay depends on these limits. Only a conversion fills the table now, but
+// every node has it, because old entries and checkpoints name it.
 import { BadCommand } from '../../base/checks.js';
-import type { InstanceId, Millis } from '../../core/ids.js';
-import type { FeatureContext, StateFeature, TimedMachine, WriteContext } from '../../state/built-in-machine.js';
+import type { InstanceId } from '../../core/ids.js';
+import type { Applying, BuiltInMachine, FeatureContext, StateFeature } from '../../state/built-in-machine.js';
 import type { Command, Encoding } from '../../state/format/command.js';
-import type { WaitingValue } from '../../state/snapshot/stream-erasure.js';
 import type { Applied } from '../../state/state-machine.js';
 import { STREAM } from '../../state/stream-values.js';
-import { type Changes, type MemberFormat, RowFormat } from '../../state/tables/row-format.js';
+import type { TableState } from '../../state/table-state.js';
+import { type MemberFormat, RowFormat } from '../../state/tables/row-format.js';
 import { SortedList } from '../../state/tables/sorted-list.js';
 import { Table } from '../../state/tables/table.js';
-import type { TableChanges } from '../../state/tables/tables.js';
 import { bytesOfText } from '../../state/tables/text-bytes.js';
 
 export const outbox: StateFeature<Outbox> = { name: '$outbox', create: (context) => new Outbox(context) };
 
-/** It has passed all checks of an append, so appending it can't fail. */
-export type MachineEvent = WaitingValue;
+export function outboxIn(state: TableState): Outbox {
+  return state.query(null, { machine: outbox.name, timeMs: 0 }) as Outbox;
+}
+
+/** It has passed all checks of an append, so appending it can't fail. `text` is JSON, plain text or base64. */
+export type MachineEvent = readonly [stream: string, encoding: Encoding, text: string, metadataJson: string | null];
 
 /** The events of one command. */
 export interface CommandEvents {
@@ -37,14 +41,8 @@ const PENDING_BYTES_MAX = 16 * 1024 * 1024;
 const TIMER_BYTES_MAX = 2 * 1024 * 1024;
 /** Approximate memory of an event, without its texts. */
 const EVENT_BYTES = 200;
-/** One command appends about this much. */
-const APPENDED_BYTES = 256 * 1024;
 
-/**
- * Events count as memory, but not in the checksum of the tables. Only the proposer's copy gets into the log, so an event with a
- * wrong `Date.now()` does no harm, and must not make the nodes replace their states. A restore relies on this when it erases
- * events in a snapshot.
- */
+/** Events count as memory, but not in the checksum of the tables, because they could differ between nodes. */
 const EVENTS: MemberFormat<readonly MachineEvent[]> = {
   write: (_former, next) => next,
   read: (_former, written) => written as readonly MachineEvent[],
@@ -52,7 +50,7 @@ const EVENTS: MemberFormat<readonly MachineEvent[]> = {
     size.bytes += bytesOf(events);
   },
 };
-const KIND = 'outbox';
+export const OUTBOX_KIND = 'outbox';
 const FORMAT = new RowFormat<CommandEvents>({
   instance: null,
   index: null,
@@ -62,19 +60,15 @@ const FORMAT = new RowFormat<CommandEvents>({
 });
 const BLANK: CommandEvents = { instance: 0, index: 0, machine: '', isOfTimer: false, events: [] };
 
-/** The last instance that has appended events, which only nodes of protocol 1 read. It is the only row of its table. */
+/** The last instance that has appended events, which only nodes of protocol 1 read. Checkpoints still have this row. */
 const LAST_APPEND = {
   kind: 'lastEvents',
   format: new RowFormat<{ readonly instance: InstanceId }>({ instance: null }),
   blank: { instance: 0 },
 };
 
-export class Outbox implements TimedMachine {
-  readonly dueGrows = true;
-  /** Consumers and moves skip an instance whose machines all begin with `$`, also on nodes of protocol 1. */
-  readonly dueMachine = STREAM;
+export class Outbox implements BuiltInMachine {
   readonly #rows: Table<CommandEvents>;
-  readonly #lastAppend: Table<{ readonly instance: InstanceId }>;
   readonly #machines: FeatureContext['machines'];
   readonly #ordered = new SortedList<CommandEvents>(
     (one, other) => one.instance - other.instance || one.index - other.index,
@@ -88,17 +82,14 @@ export class Outbox implements TimedMachine {
       if (former !== undefined) this.#count(former, -1);
       if (next !== undefined) this.#count(next, 1);
     };
-    this.#rows = new Table(tables, { kind: KIND, format: FORMAT, blank: BLANK, onChange });
-    this.#lastAppend = new Table(tables, LAST_APPEND);
+    this.#rows = new Table(tables, { kind: OUTBOX_KIND, format: FORMAT, blank: BLANK, onChange });
+    new Table(tables, LAST_APPEND);
     this.#machines = machines;
   }
 
-  get nextExpiryMs(): Millis | null {
-    return this.#rows.size === 0 ? null : 0;
-  }
-
-  get dueAtMs(): Millis | null {
-    return this.nextExpiryMs;
+  /** Its part of the checksum of all tables. */
+  get checksum(): number {
+    return this.#rows.checksum;
   }
 
   /** Oldest first. */
@@ -114,37 +105,26 @@ export class Outbox implements TimedMachine {
     return this.#rows.peek(name);
   }
 
-  hasEventsOf(machine: string): boolean {
-    return (this.#bytes.get(machine) ?? 0) > 0;
-  }
-
-  /** Returns whether the machine must not get the command of a caller, or of a timer. The answer is the same on all nodes. */
+  /** Returns whether the machine must not get the command of a caller, or of a timer. */
   isFullFor(machine: string, isTimer: boolean): boolean {
     return (this.#bytes.get(isTimer ? `${machine}!` : machine) ?? 0) >= (isTimer ? TIMER_BYTES_MAX : PENDING_BYTES_MAX);
   }
 
-  /** Called on every node after a machine has run a command. */
+  /** Called after a machine has run a command. */
   add(row: CommandEvents): void {
     this.#rows.replace(nameOf(row), row);
   }
 
-  /** Called when a machine is in rows. Only a node that has replayed it with other rules still has events, which never happened. */
+  /** Called when a machine is in rows. Only a replay with other rules still has events then, which never happened. */
   forget(machine: string): void {
     for (const row of this.#ordered) if (row.machine === machine) this.#rows.replace(nameOf(row), undefined);
   }
 
-  /** Appends the oldest events, and removes their rows in the same command. */
-  removeOverdue(context: WriteContext, isOver: () => boolean): void {
-    let bytes = 0;
-    for (const row of this.#ordered) {
-      this.#rows.set(nameOf(row), undefined);
-      this.#lastAppend.set('group', { instance: context.instance });
-      for (const [stream, encoding, text, metadataJson] of row.events) {
-        const value = { stream, encoding, bytes: bytesIn(text, encoding), metadataJson, ttlMs: null };
-        this.#machines.get(STREAM)?.append?.(value, context);
-      }
-      bytes += bytesOf(row.events);
-      if (bytes > APPENDED_BYTES || isOver()) return;
+  /** Appends events to their streams, as a command would. */
+  appendAll(events: readonly MachineEvent[], context: Applying): void {
+    for (const [stream, encoding, text, metadataJson] of events) {
+      const value = { stream, encoding, bytes: bytesIn(text, encoding), metadataJson, ttlMs: null };
+      this.#machines.get(STREAM)?.append?.(value, context);
     }
   }
 
@@ -165,19 +145,8 @@ function bytesIn(text: string, encoding: Encoding): Buffer {
 
 /** Returns the names of the rows that a command in the log removes. Commands never change the table in any other way. */
 export function removedBy({ executionResult }: Command): readonly string[] {
-  const [, ...rows] = executionResult?.[0].find(([kind]) => kind === KIND) ?? [];
+  const [, ...rows] = executionResult?.[0].find(([kind]) => kind === OUTBOX_KIND) ?? [];
   return rows.filter((_, at) => at % 2 === 0) as string[];
-}
-
-/** Returns a line of a snapshot of the tables, with each waiting event in it replaced by the result of `change`. */
-export function mapEvents(line: TableChanges, change: (event: MachineEvent) => MachineEvent): TableChanges {
-  const [kind, ...rows] = line;
-  if (kind !== KIND) return line;
-  for (let at = 1; at < rows.length; at += 2) {
-    const row = FORMAT.change({ ...BLANK }, rows[at] as Changes);
-    rows[at] = FORMAT.changes(BLANK, { ...row, events: row.events.map(change) });
-  }
-  return [kind, ...rows];
 }
 
 /** Returns about how much memory the events take, which is more than they add to the log. */

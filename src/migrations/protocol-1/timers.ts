@@ -1,35 +1,17 @@
-import type { Millis } from '../../core/ids.js';
 import { type Command, isInternal } from '../../state/format/command.js';
 import type { Moment, Timer, Timers } from '../../state/state-machine.js';
-import { bytesOfText, mix, sumOfText } from '../../state/tables/text-bytes.js';
+import { mix, sumOfText } from '../../state/tables/text-bytes.js';
 import { TimerLists } from '../../state/timer-lists.js';
-
-/** Approximate memory of a timer, without its name and its command. */
-const TIMER_BYTES = 200;
-/** The proposer can't tell how long these commands will take, or whether earlier ones will clear them, so a value only gets a few. */
-const DUE_MAX = 64;
 
 /** The timers of a machine, which are part of its replicated state. */
 export class ObjectTimers extends TimerLists {
   /** Equal for equal timers, and 0 if there are none. */
   checksum = 0;
-  bytes = 0;
   readonly #byName = new Map<string, Timer>();
-  readonly #mustWait: () => boolean;
 
-  /** While `mustWait` returns true, the machine would refuse their commands. */
-  constructor(timers: readonly Timer[], mustWait: () => boolean) {
+  constructor(timers: readonly Timer[]) {
     super();
-    this.#mustWait = mustWait;
     for (const timer of timers) this.set(timer.name, timer);
-  }
-
-  override nextAt(clock: keyof Moment): Millis | null {
-    return this.#mustWait() ? null : super.nextAt(clock);
-  }
-
-  override due(now: Moment, limit: number, matches?: (timer: Timer) => boolean): readonly Timer[] {
-    return this.#mustWait() ? [] : super.due(now, Math.min(limit, DUE_MAX), matches);
   }
 
   get(name: string): Timer | undefined {
@@ -49,7 +31,6 @@ export class ObjectTimers extends TimerLists {
   #count({ name, clock, atMs, json }: Timer, sign: 1 | -1): void {
     const sum = sumOfText(json, sumOfText(name, sumOfText(clock, atMs | 0)));
     this.checksum = (this.checksum + sign * mix(sum)) | 0;
-    this.bytes += sign * (TIMER_BYTES + bytesOfText(name) + bytesOfText(json));
   }
 }
 

@@ -12,7 +12,7 @@
 //   remembered refusals     `facts` in place of `details`                         this file
 //
 // Instances keep their numbers, because rows, ETags and readers refer to them. No app code runs here, so the result is again a
-// snapshot and the log after it, which the first node replays. Its peers never do, because they start from a later checkpoint
+// snapshot and the log after it, which is only replayed once, because peers start from a later checkpoint
 // (Membership.recoveredAt). So the converted snapshot needn't have the digest that a replay of the log before it would give.
 import { MalformedBytes } from '../../base/bytes.js';
 import type { InstanceId } from '../../core/ids.js';
@@ -20,7 +20,7 @@ import type { StateFeature } from '../../state/built-in-machine.js';
 import { FENCES_PER_GROUP } from '../../state/fences.js';
 import { GROUPS, PROPOSALS, packBatch, unpackBatch } from '../../state/format/batch.js';
 import type { Command } from '../../state/format/command.js';
-import { readChunks, readLines, writeLines } from '../../state/format/json-lines.js';
+import { readChunks, readLines } from '../../state/format/json-lines.js';
 import { plainId } from '../../state/format/public-id.js';
 import { readSections, type Section, type SectionSource, writeSections } from '../../state/format/sections.js';
 import type { StreamValue } from '../../state/format/stream-values.js';
@@ -31,6 +31,8 @@ import { SkippedIds } from '../../state/metadata/skipped-ids.js';
 import { METADATA, WRITERS } from '../../state/snapshot/group-snapshot.js';
 import { TABLES, TableState } from '../../state/table-state.js';
 import type { TableChanges } from '../../state/tables/tables.js';
+import { NotConvertible } from '../not-convertible.js';
+import { type Chunks, flatMapLines } from '../protocol-1/snapshots.js';
 import {
   convertedRecovery,
   isOwnedChanges,
@@ -42,13 +44,8 @@ import { RemovedFeatures } from './removed-features.js';
 import { namedChangesOf, RowConverter } from './rows.js';
 import { withTimerClocks } from './typed-machines.js';
 
-type Chunks = AsyncIterable<Uint8Array>;
-
 /** Approximate size of an instance in the log, without its value. */
 const INSTANCE_BYTES = 100;
-
-/** Thrown if a store or a backup can't be converted. The message says why, and what to do. */
-export class NotConvertible extends Error {}
 
 /** What must be known of a group's snapshot before its log or its first sections can be converted. */
 export interface Survey {
@@ -141,12 +138,12 @@ export class GroupConverter {
   async #section({ name, chunks }: Section, features: readonly StateFeature[]): Promise<SectionSource['chunks']> {
     const { sections } = this.#survey;
     if (name === TABLES) return this.#tables(chunks, features);
-    if (name === METADATA) return mapLines(chunks, this.#metadata);
-    if (name === GROUPS) return mapLines(chunks, withFenceBases);
-    if (name === PROPOSALS) return mapLines(chunks, withDetails);
+    if (name === METADATA) return flatMapLines(chunks, this.#metadata);
+    if (name === GROUPS) return flatMapLines(chunks, withFenceBases);
+    if (name === PROPOSALS) return flatMapLines(chunks, withDetails);
     // A digest detects bugs in an app's `snapshot` and `restore`. These machines use ours, and their timers were summed differently.
     if (name === WRITERS)
-      return mapLines(chunks, (row: { name: string }) => (sections.has(row.name) ? { ...row, digest: null } : row));
+      return flatMapLines(chunks, (row: { name: string }) => (sections.has(row.name) ? { ...row, digest: null } : row));
     const section = sections.get(name);
     return section === undefined ? chunks : [section];
   }
@@ -187,8 +184,4 @@ function withDetails(row: { readonly outcome?: string }): object {
   // The details from a user's machine are nested under the same name once more (extensionsOf).
   const details = Object.keys(facts).join() === 'facts' ? { details: facts.facts } : facts;
   return { ...row, outcome: JSON.stringify({ ...outcome, details }) };
-}
-
-async function* mapLines<Row>(chunks: Chunks, change: (row: Row) => object): Chunks {
-  for await (const rows of readChunks<Row>(chunks)) yield* writeLines(Array.from(rows, change));
 }

@@ -19,6 +19,8 @@ export const KIND = {
   repeated: 4,
   /** A brief form of the result of a read-only command follows. */
   briefRead: 5,
+  /** Protocol 3: a whole outcome follows. A conversion records it for a command that every node has run in protocol 1. */
+  whole: 6,
 } as const;
 
 export type ExecutionResult = readonly [changes: readonly TableChanges[], kind: number, ...outcome: unknown[]];
@@ -40,6 +42,7 @@ const KIND_MAX = Math.max(...Object.values(KIND));
 export function isExecutionResult(result: unknown): result is ExecutionResult {
   if (!Array.isArray(result) || !Array.isArray(result[0]) || !result[0].every(isTableChanges)) return false;
   const kind: unknown = result[1];
+  if (kind === KIND.whole) return result[2]?.applied === true || REFUSAL_CODES.includes(result[2]?.code);
   return isIndex(kind, KIND_MAX + 1) && (kind !== KIND.refused || isIndex(result[2], REFUSAL_CODES.length));
 }
 
@@ -63,6 +66,8 @@ export function recordedOutcomeOf([, kind, result, reason, details]: ExecutionRe
       const refused = { applied: false, code, reason: String(reason) } as const;
       return details === undefined ? refused : { ...refused, details: details as Readonly<Record<string, unknown>> };
     }
+    case KIND.whole:
+      return result as CommandOutcome;
     default:
       return null;
   }

@@ -25,7 +25,7 @@
 // 3. The row is replaced, never modified, because callers cache what they derive from it by its identity.
 import { BadCommand, type Check, textOf } from '../../base/checks.js';
 import { readOneRow, writeLines } from '../format/json-lines.js';
-import type { Applied, ApplyContext, Draft, DraftContext, Rejected, StateMachine } from '../state-machine.js';
+import type { Applied, ApplyContext, Draft, Rejected, StateMachine } from '../state-machine.js';
 
 /** Longer commands are refused before they are parsed. */
 const COMMAND_BYTES_MAX = 256 * 1024;
@@ -60,7 +60,7 @@ export abstract class SystemMachine<Row, Command> implements StateMachine {
 
   protected abstract change(command: Command, context: ApplyContext): Applied;
 
-  checkDraft(draft: Draft, _context: DraftContext): Draft | Rejected {
+  checkDraft(draft: Draft): Draft | Rejected {
     return readSystemCommand<Command>(draft, this.#check) === null ? UNREADABLE : draft;
   }
 

@@ -2,10 +2,9 @@
 // their SHA-256 hashes, which is enough because tokens are long and random.
 import { commands, matching, oneOf, orNull } from '../../base/checks.js';
 import { TOKENS } from '../format/batch.js';
-import { WITH_TOKEN_ROTATION } from '../format/protocol.js';
-import type { Applied, Draft, DraftContext, Rejected } from '../state-machine.js';
+import type { Applied } from '../state-machine.js';
 import { MAIN } from './groups.js';
-import { readSystemCommand, SystemMachine, shortText } from './system-machine.js';
+import { SystemMachine, shortText } from './system-machine.js';
 
 export interface StoredToken {
   readonly name: string;
@@ -29,11 +28,6 @@ const COMMANDS = commands({
   remove: { name: shortText },
   replace: { name: shortText, digest: orNull(DIGEST) },
 });
-
-const NEEDS_PROTOCOL: Rejected = {
-  rejected: 'the cluster has not switched to the protocol that can replace tokens; see paxmesh status',
-  code: 'needs-upgrade',
-};
 
 /**
  * Returns whether a token that has written to `group` can reach all groups. An unknown name is either in the settings of other nodes,
@@ -78,11 +72,6 @@ export class TokensMachine extends SystemMachine<readonly StoredToken[], TokensC
   /** Removes the tokens of a removed group, because a new group with the same name may have another owner. */
   groupRemoved(name: string): void {
     this.row = this.row.filter(({ group }) => group !== name);
-  }
-
-  override checkDraft(draft: Draft, context: DraftContext): Draft | Rejected {
-    const isReplacement = readSystemCommand<TokensCommand>(draft, COMMANDS)?.op === 'replace';
-    return isReplacement && context.protocol < WITH_TOKEN_ROTATION ? NEEDS_PROTOCOL : super.checkDraft(draft, context);
   }
 
   protected change(command: TokensCommand): Applied {

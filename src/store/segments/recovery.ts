@@ -86,15 +86,14 @@ export async function recover(disk: Disk, sectors: BadSectors, acknowledged = 0)
 }
 
 /**
- * Returns whether the store was last opened by a build that isn't newer than this one, and that checks a store's formats before it
- * writes. Each opening begins a segment, so the newest header says that. It's false if there is no store.
+ * Returns whether the store was last opened by a build with the same protocols, which has checked its formats. Each opening begins a
+ * segment, so the newest header says that. It's false if there is no store.
  */
 export async function wasChecked(disk: Disk, sectors: BadSectors): Promise<boolean> {
   const number = segmentNumbers(await disk.list('')).at(-1);
   if (number === undefined) return false;
   const block = await sectors.withFile(segmentFile(number), (file) => file.read(0, SEGMENT_HEADER_BYTES));
-  const { writerProtocol = 0 } = decodeSegmentHeader(block, number) ?? {};
-  return writerProtocol > 0 && writerProtocol <= PROTOCOLS.newest;
+  return decodeSegmentHeader(block, number)?.writerProtocol === PROTOCOLS.newest;
 }
 
 function unusable(disk: Disk, what: string): StoreUnusable {

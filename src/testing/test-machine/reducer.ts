@@ -1,7 +1,7 @@
 // Recognizes an `apply` that is written like a reducer of Redux: it returns the next state, so the real one never changes.
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyMachine } from '../../../packages/client/src/define-machine.js';
-import { call } from '../../definitions/handlers.js';
+import { call } from '../../features/machines/handlers.js';
 
 export interface Accepted {
   readonly label: string;

@@ -28,7 +28,6 @@ import type { Entry } from '../../../core/effects.js';
 import type { InstanceId } from '../../../core/ids.js';
 import { InvariantBroken } from '../../../core/invariant.js';
 import { pageIn } from '../../../state/format/batch.js';
-import { WITH_CORRECTIONS } from '../../../state/format/protocol.js';
 import { type IdRange, maxId, minId, NO_ID, type PublicId } from '../../../state/format/public-id.js';
 import { isHole, packPiece, rangeOfPage, type StreamInstance } from '../../../state/format/stream-page.js';
 import { type StreamArchive, withoutDead } from '../../../state/stream-archive.js';
@@ -77,8 +76,7 @@ export class PageCheck {
 
   /** The records below this instance can be trimmed. Without pages, the retention alone protects the live values. */
   get checkedBefore(): InstanceId {
-    const { features, protocol } = this.#group.replicated;
-    return features.archive?.range == null || protocol < WITH_CORRECTIONS ? Infinity : this.#checked.before;
+    return this.#group.replicated.features.archive?.range == null ? Infinity : this.#checked.before;
   }
 
   /** Advances `checkedBefore` to `end`, and corrects pages on the way. If that fails, it resolves after a pause. */

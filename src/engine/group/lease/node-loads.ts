@@ -13,7 +13,6 @@
 //    otherwise be the first to get one.
 // 3. A node that has given leases away declines new ones for a while, and for longer each time. The load can follow the lease,
 //    because the master runs the commands. Each former master then looks calm, and the lease would circle forever.
-// 4. No lease moves while a voter doesn't report its load. That voter runs an earlier release, which doesn't keep rule 2.
 import type { Millis, NodeId } from '../../../core/ids.js';
 import type { Clock, EventLoopMeter } from '../../ports.js';
 import type { NodeReport } from '../../views.js';
@@ -62,7 +61,7 @@ export class NodeLoads {
   /** Returns those of the group's other voters that are clearly better off than this node. */
   calmerAmong(voters: readonly NodeId[]): readonly NodeId[] {
     const loads = voters.map((id) => this.#loadOf(id));
-    if (loads.some((load) => load === null || (load.eventLoop === undefined && !load.declinesLeases))) return [];
+    if (loads.includes(null)) return [];
     return voters.filter((_, index) => {
       const { eventLoop, declinesLeases } = loads[index] as Load;
       return !declinesLeases && (eventLoop?.lateShare ?? 1) <= this.#ownShare / 4;
@@ -98,7 +97,7 @@ export class NodeLoads {
     peer.askedAt = now;
     void this.#ask(id).then((answer) => {
       // A peer that can't answer in time would be a bad master.
-      const { eventLoop, declinesLeases } = answer ?? { declinesLeases: true };
+      const { eventLoop, declinesLeases } = answer ?? { eventLoop: null, declinesLeases: true };
       peer.load = { eventLoop, declinesLeases };
     });
     return peer.load;

@@ -10,7 +10,6 @@
 import { crc32 } from 'node:zlib';
 import type { NodeId } from '../../../core/ids.js';
 import type { AppCluster, AppMachines, Process } from '../../../state/app-machines.js';
-import { WITH_ROWS } from '../../../state/format/protocol.js';
 import type { ReplicatedState } from '../../../state/replicated-state.js';
 import type { KnownMachine } from '../../messages.js';
 import type { PeerTracker } from './peer-tracker.js';
@@ -87,8 +86,7 @@ export class AppCode implements AppCluster {
 
   /** Whether it makes no difference which voter runs a command, as far as the names tell. */
   get isUniform(): boolean {
-    const { replicated, tracker } = this.#group;
-    if (replicated.protocol < WITH_ROWS) return true;
+    const { tracker } = this.#group;
     const { signature } = this.#codeIn(this.#own);
     for (const { id, role } of tracker.current.members) {
       const code = role === 'voter' && tracker.isLive(id) ? this.#codeOf(id) : undefined;

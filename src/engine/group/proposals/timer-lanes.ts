@@ -1,5 +1,6 @@
 // Selects the due timers of a machine from `defineMachine` that this node proposes. due-work.ts decides when.
 import type { NodeId } from '../../../core/ids.js';
+import type { AppMachine } from '../../../state/app-machines.js';
 import type { Command } from '../../../state/format/command.js';
 import { typeOf } from '../../../state/metadata/machine-failures.js';
 import type { Draft, Moment, Timer, Timers } from '../../../state/state-machine.js';
@@ -34,10 +35,10 @@ export class TimerLanes {
   laneOf(machine: string, timers: Timers, moment: Moment): Lane | null {
     const { admission, ids, replicated } = this.#group;
     if (timers.due(moment, 1).length === 0) return null;
-    const app = replicated.appMachine(machine);
+    const app = replicated.appMachine(machine) as AppMachine;
     const isFull = !admission.admitsGrowth(VALUE_BYTES_MAX);
     const isOwn = this.isDivided(machine) ? this.#ownTimersOf(machine) : undefined;
-    const mayRun = (timer: Timer): boolean => !(isFull && app?.waitsForDisk(timer));
+    const mayRun = (timer: Timer): boolean => !(isFull && app.waitsForDisk(timer));
     const due = timers.due(moment, LANE_COMMANDS_MAX, (timer) => mayRun(timer) && isOwn?.(timer) !== false);
     const commands: Command[] = [];
     return {
@@ -46,7 +47,7 @@ export class TimerLanes {
       recordedMax: isFull ? 1 : due.length,
       commandAt: (index) => {
         const timer = due[index] as Timer;
-        if (app?.hasTimer(timer) === false || !mayRun(timer)) return null;
+        if (!app.hasTimer(timer) || !mayRun(timer)) return null;
         commands[index] ??= ids.engineCommand(machine, draftOf(timer), timer.name);
         return commands[index];
       },

@@ -46,13 +46,10 @@ export function inspect<Answer>(
   return ask(APP_MACHINES, read, request, reply) as Promise<Answer>;
 }
 
-/** Throws why the machine has no rows. That's so for all machines in protocol 1, whose nodes couldn't read a repair. */
+/** Throws why the machine has no rows. */
 export function mustHaveRows({ group }: FastifyRequest, inspector: Inspector, machine: string): void {
   if (inspector.versionOf(machine) > 0) return;
   const { machines, machineVersions } = group.status();
-  const isUsed = Object.hasOwn(machineVersions, machine);
-  if (inspector.code.has(machine) && isUsed)
-    throw new PaxmeshError('needs-upgrade', `machine ${machine} is not converted to rows yet; see paxmesh status`);
   if (machines.includes(machine) && !inspector.code.has(machine))
     throw invalidRequest(`machine ${machine} is a low-level machine, so it has no rows; query it instead`);
   if (group.code.declaring(machine).members.length > 0)

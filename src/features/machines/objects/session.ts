@@ -163,15 +163,14 @@ export class Session implements Owner {
     if (overlay !== this.fields.overlay) forEachShared(storedKeyOf(name), count);
   }
 
-  /** Other keys than strings get a `#`, and so does a string that begins with one. */
   nameOf(key: unknown, isStored = false): string {
-    if (typeof key === 'string') return key.startsWith('#') ? `#${key}` : key;
+    if (typeof key === 'string') return nameOfStored(key);
     if (Number.isFinite(key)) return `#${key}`;
     if (Object(key) === key || typeof key === 'symbol') {
       if (!isStored && !this.ids.has(key as object)) return NO_NAME;
-      if (typeof key === 'object') return `#{"$":"shared","v":${this.share(key as object)}}`;
+      if (typeof key === 'object') return nameOfStored({ $: 'shared', v: this.share(key as object) });
     }
-    return `#${JSON.stringify(encode(key, NOT_SHARED, () => 'a key'))}`;
+    return nameOfStored(encode(key, NOT_SHARED, () => 'a key'));
   }
 
   keyOf(name: string): unknown {
@@ -196,7 +195,13 @@ export class Session implements Owner {
   }
 }
 
-/** See Session.nameOf. */
+/** Returns the name of a key's row. Other keys than strings get a `#`, and so does a string that begins with one. */
+export function nameOfStored(key: Stored): string {
+  if (typeof key !== 'string') return `#${JSON.stringify(key)}`;
+  return key.startsWith('#') ? `#${key}` : key;
+}
+
+/** The inverse of `nameOfStored`. */
 export function storedKeyOf(name: string): Stored {
   if (!name.startsWith('#')) return name;
   return name[1] === '#' ? name.slice(1) : JSON.parse(name.slice(1));

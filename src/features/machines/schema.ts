@@ -1,11 +1,11 @@
 // Checks a caller's command against a definition.
-import type { AnyMachine, SchemaIssue } from '../../packages/client/src/define-machine.js';
-import { isPaxmeshError } from '../../packages/client/src/errors.js';
-import { roundingProblem } from '../../packages/client/src/parse-json.js';
-import { checkForMachine, stringifyForMachine } from '../../packages/client/src/stringify-json.js';
-import { asBuffer } from '../base/bytes.js';
-import { PaxmeshError } from '../engine/errors.js';
-import { type Draft, WrongReturn } from '../state/state-machine.js';
+import type { AnyMachine, SchemaIssue } from '../../../packages/client/src/define-machine.js';
+import { isPaxmeshError } from '../../../packages/client/src/errors.js';
+import { roundingProblem } from '../../../packages/client/src/parse-json.js';
+import { checkForMachine, stringifyForMachine } from '../../../packages/client/src/stringify-json.js';
+import { asBuffer } from '../../base/bytes.js';
+import { PaxmeshError } from '../../engine/errors.js';
+import { type Draft, WrongReturn } from '../../state/state-machine.js';
 import { type AnyHandlers, typeProblem } from './handlers.js';
 
 const ISSUES_MAX = 10;
@@ -22,8 +22,8 @@ export function draftOfAccepted(command: unknown): Draft {
 }
 
 /** Returns the command for the log. Throws invalid-request, and machine-failed if the schema itself is at fault. */
-export function accepted(definition: AnyMachine, sent: unknown, advice = ''): unknown {
-  const { name, version = 1, apply } = definition;
+export function accepted(definition: AnyMachine, sent: unknown): unknown {
+  const { name, apply } = definition;
   const { value, issues: found = [] } = validated(definition, sent);
   const problem = found.length > 0 ? null : typeProblem(apply, value);
   if (problem === null && found.length === 0) return value;
@@ -31,9 +31,8 @@ export function accepted(definition: AnyMachine, sent: unknown, advice = ''): un
     return { path: path.map((step) => String(typeof step === 'object' ? step.key : step)).join('.'), message };
   });
   const list = problem ?? issues.map(({ path, message }) => (path === '' ? message : `${path}: ${message}`)).join(', ');
-  const machine = advice === '' ? `machine ${name}` : `version ${version} of machine ${name}`;
   const details = { issues: problem === null ? issues : [{ path: 'type', message: problem }] };
-  throw invalid(`${machine} does not accept the command (${list})${advice}`, details);
+  throw invalid(`machine ${name} does not accept the command (${list})`, details);
 }
 
 /** Returns the output of the schema, or at least one issue. Throws machine-failed. */
@@ -60,14 +59,10 @@ export function invalid(detail: string, details = {}): PaxmeshError {
 }
 
 /** Returns the functions for a query. Throws unknown-machine and invalid-request. */
-export function queryHandlers(
-  { name, query: handlers }: AnyMachine,
-  query: unknown,
-  title = `machine ${name}`,
-): AnyHandlers {
+export function queryHandlers({ name, query: handlers }: AnyMachine, query: unknown): AnyHandlers {
   if (handlers === undefined) throw new PaxmeshError('unknown-machine', `machine ${name} does not support queries`);
   const problem = typeProblem(handlers, query);
-  if (problem !== null) throw invalid(`${title} does not accept the query (${problem})`);
+  if (problem !== null) throw invalid(`machine ${name} does not accept the query (${problem})`);
   return handlers;
 }
 

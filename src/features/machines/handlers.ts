@@ -1,9 +1,9 @@
-// Finds the function of a definition for a command or a query. This folder is what the running machines (features/machines) have
-// in common with the reader of protocol 1. A replay depends on it, so it has no limits, and its verdicts must not change.
-import type { AnyHandlers, AnyMachine } from '../../packages/client/src/define-machine.js';
-import { asBuffer } from '../base/bytes.js';
-import { suggestion } from '../base/nearest-name.js';
-import type { Draft } from '../state/state-machine.js';
+// Finds the function of a definition for a command or a query. The replay of protocol 1 uses these, too, so their verdicts must not
+// change.
+import type { AnyHandlers, AnyMachine } from '../../../packages/client/src/define-machine.js';
+import { asBuffer } from '../../base/bytes.js';
+import { suggestion } from '../../base/nearest-name.js';
+import type { Draft } from '../../state/state-machine.js';
 
 export type { AnyHandlers };
 
