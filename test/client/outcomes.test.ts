@@ -42,27 +42,3 @@ test("a node that is down doesn't hide why the others refuse a write", async () 
     assert.ok(attempts > 1);
   }
 });
-
-const EVENTS_PENDING = { code: 'events-pending', instanceId: 4, index: 0, result: 1 };
-
-test("an older node's events-pending keeps the outcome committed, and all attempts have one key", async () => {
-  const line = { ...EVENTS_PENDING, status: 504, detail: 'applied', outcome: 'committed', retryable: true };
-  const keys: string[] = [];
-  const fetch = async (_url: unknown, { body }: RequestInit = {}) => {
-    if (keys.push(JSON.parse(String(body)).idempotencyKey) > 1) throw new TypeError('fetch failed');
-    return Response.json(line);
-  };
-  const proposing = new Paxmesh({ urls, fetch, timeoutMs: 500 }).machine('seats').propose({});
-  await assert.rejects(proposing, { code: 'events-pending', outcome: 'committed', message: 'applied' });
-  assert.deepEqual([...new Set(keys)], [keys[0] ?? assert.fail()]);
-});
-
-test('a key that an older node settles with events-pending has the outcome committed', async () => {
-  const fetch = async (url: unknown, { method }: RequestInit = {}) => {
-    if (method !== 'DELETE') return new Response('Payload Too Large', { status: 413 });
-    const headers = { 'paxmesh-name': new URL(String(url)).searchParams.get('key') ?? '' };
-    return Response.json({ ...EVENTS_PENDING, state: 'applied', reason: 'applied' }, { headers });
-  };
-  const proposing = new Paxmesh({ urls, fetch }).machine('seats').propose({});
-  await assert.rejects(proposing, { code: 'events-pending', outcome: 'committed' });
-});

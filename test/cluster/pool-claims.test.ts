@@ -220,7 +220,7 @@ test('a new process names what it lacks for a node', () => {
     node: 'a',
     build,
     protocol: 2,
-    groups: [{ name: 'shop', machines: [['bank', 2]] }],
+    groups: [{ name: 'shop', machines: [['bank', 2]], inRows: [] }],
     state: { bytes: 110e6, bytesMax: 100e6 },
     stores: [],
     unreachable: null,

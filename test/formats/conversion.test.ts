@@ -1,10 +1,10 @@
 // The parts of a conversion from the unnumbered format that no answer of a node shows.
+// only in test:all
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { type TestContext, test } from 'node:test';
-import { pathToFileURL } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { nextSteps } from '../../src/cli/conversion-report.js';
 import { type LogStore, WHOLE_STORE } from '../../src/engine/log-store.js';
@@ -12,8 +12,10 @@ import { damageOf } from '../../src/engine/offline/check-store.js';
 import { FEATURES } from '../../src/features/index.js';
 import type { Stream } from '../../src/features/streams/streams.js';
 import { FoundFormats } from '../../src/migrations/formats.js';
+import { mustNotBeHalfConverted } from '../../src/migrations/half-converted.js';
+import { convertInto, planConversion } from '../../src/migrations/stores.js';
 import { RemovedFeatures } from '../../src/migrations/unnumbered/removed-features.js';
-import { convertInto, mustNotBeHalfConverted, planConversion } from '../../src/migrations/stores.js';
+import { conversionApp } from '../../src/node/conversion-app.js';
 import { readableBackup } from '../../src/node/readable-backup.js';
 import { PROPOSALS } from '../../src/state/format/batch.js';
 import { readLines } from '../../src/state/format/json-lines.js';
@@ -21,15 +23,19 @@ import { readSections } from '../../src/state/format/sections.js';
 import { checkBackup } from '../../src/state/snapshot/backup-format.js';
 import { TABLES, TableState } from '../../src/state/table-state.js';
 import { createStore } from '../../src/store/open-store.js';
-import { host } from '../embed/hosts.js';
 import { scratchDirectory } from '../scratch.js';
 import { SAMPLES } from './builds.js';
 import { machinesOf, unpackFiles } from './samples.js';
 
+const app = await conversionApp({ machines: machinesOf('unnumbered'), allowChangedReplay: [], stateBytesMax: null });
+
 /** Returns the tables of `main` in a sample's backup. */
 async function tablesOf(sample: string): Promise<TableState> {
   const bytes = gunzipSync(await readFile(join(SAMPLES, sample, 'files', 'backup.gz')));
-  const { source } = await readableBackup(() => Readable.from([bytes]));
+  const { source } = await readableBackup(
+    () => Readable.from([bytes]),
+    async () => app,
+  );
   const state = new TableState(FEATURES);
   await checkBackup(source(), undefined, async (group) => {
     for await (const { name, chunks } of readSections(group.chunks))
@@ -49,7 +55,7 @@ test('a converted stream tells the archive what the same writes tell it in proto
   }
 });
 
-const options = { self: 'a', members: [], atMs: 0, newGid: () => 'new', features: FEATURES };
+const options = { self: 'a', members: [], atMs: 0, newGid: () => 'new', app, isUnnumbered: true };
 
 async function sourcesOf(t: TestContext, ...nodes: string[]) {
   const directory = scratchDirectory();
@@ -64,7 +70,10 @@ async function sourcesOf(t: TestContext, ...nodes: string[]) {
 
 test('a refusal that a key remembers has the details of its machine under their new name', async () => {
   const bytes = gunzipSync(await readFile(join(SAMPLES, 'unnumbered', 'files', 'backup.gz')));
-  const { source } = await readableBackup(() => Readable.from([bytes]));
+  const { source } = await readableBackup(
+    () => Readable.from([bytes]),
+    async () => app,
+  );
   const details: unknown[] = [];
   await checkBackup(source(), undefined, async (group) => {
     for await (const { name, chunks } of readSections(group.chunks)) {
@@ -88,6 +97,7 @@ test('the next steps name the members and the placements that the new cluster la
     nextSteps({ node: 'a', store: '', stores: new Map() }, groups as never, { members: voters } as never),
     [
       'start a with the new store, then b and c with empty stores',
+      'the cluster serves requests once a majority of its voters has joined',
       'add the observer d at http://d again, with an empty store',
       'move moved back to its servers: paxmesh groups set moved --members c,d',
       'keep the old stores until you have checked your data',
@@ -97,18 +107,6 @@ test('the next steps name the members and the placements that the new cluster la
 
 test('a conversion needs the stores of a majority, even if one store has the longest log', async (t) => {
   await assert.rejects(planConversion(await sourcesOf(t, 'b'), options), /might only be in the stores of a and c/);
-});
-
-test('a timer that had fired before the conversion does not fire again', async () => {
-  const store = await unpackFiles('converted/a', scratchDirectory());
-  const app = await host({
-    store,
-    machines: Object.values(await import(pathToFileURL(machinesOf('unnumbered')).href)),
-  });
-  await app.ready();
-  await app.paxmesh.whenReady();
-  assert.equal(app.paxmesh.group('main').status().machineActivity['alarms']?.timers, 2);
-  assert.doesNotMatch(String(await app.paxmesh.machine('alarms').read()), /again/);
 });
 
 test('a conversion that fails at any write leaves a store that is refused, and finishes when it runs again', async (t) => {

@@ -1,4 +1,4 @@
-// Runs the steps of an upgrade from the unnumbered format, as an operator would.
+// Runs the steps of a conversion, as an operator would.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { shellWord } from '../../src/base/shell-word.js';
 import { type ClusterOptions, ProcessCluster } from '../cluster/cluster.js';
 import { CLI, cleanEnvironment, eventually, type NodeProcess } from '../cluster/node-process.js';
 import { type Answers, assertReads, assertWrites, send } from './answers.js';
-import { SAMPLE_ENV } from './sample-nodes.js';
+import { SAMPLE_ENV, startNodes } from './sample-nodes.js';
 import { machinesOf } from './samples.js';
 
 export interface Ended {
@@ -18,13 +18,13 @@ export interface Ended {
 }
 
 /** Runs a line that begins with `paxmesh` in a shell. The status is the name of a signal if one has ended it. */
-export function shell(line: string, nodeOptions: readonly string[] = []): Promise<Ended> {
+export function shell(line: string, nodeOptions: readonly string[] = [], env = {}): Promise<Ended> {
   const program = ['exec', ...[process.execPath, ...nodeOptions, CLI].map(shellWord)].join(' ');
   return new Promise((resolve) => {
     execFile(
       'sh',
       ['-c', line.replace('paxmesh', () => program)],
-      { env: cleanEnvironment() },
+      { env: cleanEnvironment(env) },
       (error, stdout, stderr) => {
         resolve({ status: error?.signal ?? error?.code ?? 0, stdout, stderr });
       },
@@ -65,17 +65,29 @@ export async function printedCommand(cluster: ProcessCluster, node: NodeProcess)
   );
 }
 
-/** Starts the node with the converted store, and then the others with empty ones, until all of them vote in every group. */
+/** Runs the command that node a prints, and starts the new cluster. Returns the command's output. */
+export async function convertAsPrinted(cluster: ProcessCluster, storeFor: (old: string) => string): Promise<string> {
+  const a = cluster.node('a');
+  const { status, stdout, stderr } = await shell(
+    `${await printedCommand(cluster, a)} --members ${a.settings['PAXMESH_MEMBERS']}`,
+  );
+  assert.equal(status, 0, stderr);
+  await startConverted(cluster, a, storeFor);
+  return stdout;
+}
+
+/** The new stores that a node suggests. */
+export const inFiles = (store: string) => `${store}-converted`;
+export const inRedis = (url: string) => `${url}?name=main-converted`;
+
+/** Starts the node with the converted store, and the others with empty ones, until all of them vote in every group. */
 export async function startConverted(
   cluster: ProcessCluster,
   first: NodeProcess,
   storeFor: (old: string) => string,
 ): Promise<void> {
-  for (const node of [first, ...cluster.others(first)]) {
-    useStore(node, storeFor(storeOf(node)));
-    node.start();
-    await node.untilReady();
-  }
+  for (const node of cluster.nodes) useStore(node, storeFor(storeOf(node)));
+  await startNodes(cluster);
   const get = async (path: string) => Object((await send(first.url, { line: `GET /v1/${path}` })).answer);
   for (const { group } of (await get('groups')).groups) {
     await eventually(`all nodes vote in ${group}`, async () => {

@@ -1,22 +1,11 @@
-// The deploy that upgrades from protocol 1 also edits a machine, whose old commands are then replayed with other rules.
+// A conversion from protocol 1 gets a machine with edited rules, which would give its old commands other effects.
 // only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CLI, eventually, type NodeProcess } from '../cluster/node-process.js';
-import { readiness } from '../cluster/pool.js';
-import { call, command, eventsAt, run, shopAt, startOld, untilConverted } from './old-app.js';
+import { call, command, convert, eventsAt, PREVIOUS, run, shopAt, startOld } from './old-app.js';
 
-const WAY_OUT = /machine shop other outcomes .* with the former rules first/;
-
-async function untilHalted(node: NodeProcess): Promise<void> {
-  const { length } = node.log;
-  await eventually('the node has halted', async () => {
-    const answer = await readiness(node);
-    assert.doesNotMatch(answer, /"ready":true/);
-    return answer.includes('"halted"');
-  });
-  assert.match(node.log.slice(length), WAY_OUT);
-}
+const WAY_OUT = /machine shop other outcomes .* convert with the former rules/;
 
 const refund = (node: NodeProcess) => assert.rejects(command(node, { type: 'refund', id: 'one' }), /command-rejected/);
 const look = (node: NodeProcess) => command(node, { type: 'look', id: 'one' });
@@ -61,34 +50,41 @@ const CASES: Record<string, readonly [edit: string, history: (node: NodeProcess)
 };
 
 for (const [name, [EDIT, history]] of Object.entries(CASES)) {
-  test(`an edit halts the upgrade, and the former rules finish it, if it changes ${name}`, async (t) => {
+  test(`an edit is refused, and the former rules are converted, if it changes ${name}`, async (t) => {
     const node = (await startOld(t, { nodes: 1 })).node('a');
     await command(node, { type: 'pay', id: 'one', remindInMs: 0 });
     await eventually('the timer has fired', async () => (await eventsAt(node, 'reminded')).length === 1);
     await history(node);
     await node.kill();
-    for (const _ of ['first start', 'restart']) {
-      run(node, CLI, { EDIT });
-      await untilHalted(node);
-      await node.stop();
-    }
-    run(node, CLI);
+    assert.match((await convert(node, { EDIT })).stderr, WAY_OUT);
+    assert.equal((await convert(node)).stderr, '');
+    run(node, CLI, { EDIT });
     await node.untilReady();
-    await untilConverted(node);
     assert.deepEqual(await shopAt(node), { orders: 1, refunded: 0, reminded: 1 });
     assert.deepEqual([await eventsAt(node, 'payouts'), await eventsAt(node, 'looks')], [[], []]);
   });
 }
 
-test('an operator can accept what the log contradicts, and is not asked again', async (t) => {
+test('an operator can accept what the log contradicts', async (t) => {
   const node = (await startOld(t, { nodes: 1 })).node('a');
   await command(node, { type: 'pay', id: 'one' });
   for (let count = 0; count < 20; count++) await refund(node);
   await node.kill();
-  for (const PAXMESH_ALLOW_CHANGED_REPLAY of ['shop', '']) {
-    run(node, CLI, { EDIT: 'refunds', PAXMESH_ALLOW_CHANGED_REPLAY });
-    await node.untilReady();
-    assert.equal((await shopAt(node)).refunded, 1);
-    await node.kill();
-  }
+  assert.equal((await convert(node, { EDIT: 'refunds', PAXMESH_ALLOW_CHANGED_REPLAY: 'shop' })).stderr, '');
+  run(node, CLI, { EDIT: 'refunds' });
+  await node.untilReady();
+  assert.equal((await shopAt(node)).refunded, 1);
+});
+
+test('an edit is refused if only the records of commit 5f8ffe5c show it', async (t) => {
+  const node = (await startOld(t, { nodes: 1 })).node('a');
+  // The class keeps that build in protocol 1.
+  await command(node, { type: 'voucher' });
+  await command(node, { type: 'pay', id: 'one' });
+  await node.stop();
+  run(node, PREVIOUS);
+  await node.untilReady();
+  await refund(node);
+  await node.stop();
+  assert.match((await convert(node, { EDIT: 'refunds' })).stderr, WAY_OUT);
 });

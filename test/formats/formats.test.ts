@@ -1,24 +1,35 @@
 // Opens the first sample. samples.test.ts opens the other samples.
+// only in test:all
 import assert from 'node:assert/strict';
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { loadConfig } from '../../src/node/config/config.js';
+import { conversionApp } from '../../src/node/conversion-app.js';
+import { readableBackup } from '../../src/node/readable-backup.js';
 import { restoreStore } from '../../src/node/restore-store.js';
 import { readBackup } from '../../src/state/snapshot/backup-format.js';
 import { segmentFile } from '../../src/store/segments/segment.js';
 import { host } from '../embed/hosts.js';
 import { scratchDirectory } from '../scratch.js';
 import { SAMPLES } from './builds.js';
+import { shell } from './converting.js';
 import { check, MACHINES } from './first-sample.js';
 import { unpackFiles } from './samples.js';
 
 const directory = scratchDirectory();
 
 test('opens the store of version 0.1', async () => {
-  await openAndCheck(await unpackFiles('0.1/store', join(directory, '0.1')));
+  const old = await unpackFiles('0.1/store', join(directory, '0.1'));
+  const machines = join(directory, 'machines.mjs');
+  await writeFile(machines, `export { MACHINES } from '${import.meta.resolve('./first-sample.js')}';`);
+  const { status, stderr } = await shell(
+    `paxmesh convert --node a --machines ${machines} --from ${old} --store ${old}-new`,
+  );
+  assert.equal(status, 0, stderr);
+  await openAndCheck(`${old}-new`);
 });
 
 test('restores the backup of version 0.1', async (t) => {
@@ -27,7 +38,12 @@ test('restores the backup of version 0.1', async (t) => {
   // Its keys and locks would expire if the backup were ten years old.
   const { header } = await readBackup(Readable.from([backup]));
   const clock = t.mock.method(Date, 'now', () => Date.parse(header.takenAt));
-  await restoreStore(loadConfig({ PAXMESH_NODE: 'a', PAXMESH_STORE: `embedded:${folder}` }), Readable.from([backup]));
+  const config = loadConfig({ PAXMESH_NODE: 'a', PAXMESH_STORE: `embedded:${folder}` });
+  const { source, converted } = await readableBackup(
+    () => Readable.from([backup]),
+    () => conversionApp(config),
+  );
+  await restoreStore(config, source(), { converted });
   clock.mock.restore();
   const segment = await readFile(join(folder, segmentFile(1)));
   assert.ok(

@@ -1,6 +1,6 @@
-// An app that runs on commit 260645b4 and on these sources, for the tests of the upgrade from protocol 1.
+// An app that runs on commits 260645b4 and 5f8ffe5c, and on these sources, for the tests of the upgrade from protocol 1.
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -9,10 +9,11 @@ import { type ClusterOptions, ProcessCluster } from '../cluster/cluster.js';
 import { CLI, eventually, type NodeProcess } from '../cluster/node-process.js';
 import { scratchDirectory } from '../scratch.js';
 import { send } from './answers.js';
+import { type Ended, inFiles, shell, storeOf, useStore } from './converting.js';
 import { SAMPLE_ENV } from './sample-nodes.js';
 import { unpackBuild } from './samples.js';
 
-/** EDIT changes the rules without a new version. With CRASH, the process dies when it converts the order `last`. */
+/** EDIT changes the rules without a new version. With CRASH, commit 5f8ffe5c dies when it converts the order `last`. */
 const SOURCE = `
 import { defineMachine, reject } from '${pathToFileURL(join(CLI, '..', 'index.js'))}';
 const { CRASH, EDIT, VERSION } = process.env;
@@ -60,6 +61,7 @@ export const shop = VERSION === '2' ? defineMachine({ ...rules, version: 2, upgr
 
 const directory = scratchDirectory();
 export const OLD = await unpackBuild('protocol-1', directory);
+export const PREVIOUS = await unpackBuild('protocol-2', directory);
 export const APP_ENV = { ...SAMPLE_ENV, PAXMESH_MACHINES: join(directory, 'shop.mjs') };
 writeFileSync(APP_ENV.PAXMESH_MACHINES, SOURCE);
 
@@ -80,9 +82,20 @@ export async function startOld(t: TestContext, { env, ...options }: ClusterOptio
 /** Starts a stopped node with a build, and only with these changes of the app. */
 export function run(node: NodeProcess, build: string, settings: Readonly<Record<string, string>> = {}): void {
   node.program = [build, 'serve'];
-  const { PAXMESH_ALLOW_CHANGED_REPLAY: _, ...kept } = node.settings;
-  node.settings = { ...kept, CRASH: '', EDIT: '', VERSION: '', ...settings };
+  node.settings = { ...node.settings, CRASH: '', EDIT: '', VERSION: '', ...settings };
   node.start();
+}
+
+/** Converts the store of a stopped node into a new one, and switches the node to it if that succeeds. */
+export async function convert(node: NodeProcess, env: Readonly<Record<string, string>> = {}): Promise<Ended> {
+  const old = storeOf(node);
+  const ended = await shell(`paxmesh convert --node ${node.id} --from ${old} --store ${inFiles(old)}`, [], {
+    ...APP_ENV,
+    ...env,
+  });
+  if (ended.status === 0) useStore(node, inFiles(old));
+  else assert.ok(!existsSync(inFiles(old).slice('embedded:'.length)), 'a refused conversion writes nothing');
+  return ended;
 }
 
 export async function call<Answer>({ url }: Reachable, line: string, body?: unknown, headers = {}): Promise<Answer> {
@@ -114,7 +127,7 @@ export async function protocolAt(node: Reachable): Promise<number> {
   return Math.max(...nodes.map(({ protocol }) => protocol?.used ?? 0));
 }
 
-/** Waits until every node has converted its groups, and has a checkpoint of that. */
+/** Waits until every node of commit 5f8ffe5c has converted its groups, and has a checkpoint of that. */
 export function untilConverted(node: Reachable): Promise<void> {
   return eventually('all machines are converted', async () => {
     const { nodes } = await call<{ nodes: ClusterNode[] }>(node, 'GET /v1/cluster');

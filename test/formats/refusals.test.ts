@@ -7,12 +7,15 @@ import { test } from 'node:test';
 import { crc32, gunzipSync } from 'node:zlib';
 import { PROTOCOL_VARIABLE, type StoreWrite } from '../../src/engine/log-store.js';
 import { variable } from '../../src/engine/offline/new-cluster.js';
+import { conversionApp } from '../../src/node/conversion-app.js';
 import { readableBackup } from '../../src/node/readable-backup.js';
 import { storeCheck } from '../../src/node/store-check.js';
 import { packBatch } from '../../src/state/format/batch.js';
+import type { Command } from '../../src/state/format/command.js';
 import { PROTOCOLS } from '../../src/state/format/protocol.js';
 import { readSections, writeSections } from '../../src/state/format/sections.js';
 import { type BackupValues, readBackup, writeBackup } from '../../src/state/snapshot/backup-format.js';
+import { jsonDraft } from '../../src/state/state-machine.js';
 import { createStore } from '../../src/store/open-store.js';
 import { SEGMENT_HEADER_BYTES, segmentFile } from '../../src/store/segments/segment.js';
 import { scratchDirectory } from '../scratch.js';
@@ -20,6 +23,7 @@ import { SAMPLES } from './builds.js';
 import { contentsOf } from './converting.js';
 import { unpackFiles } from './samples.js';
 
+const NO_APP = { machines: null, allowChangedReplay: [], stateBytesMax: null };
 const LATER = PROTOCOLS.newest + 1;
 /** Positions in a segment's header. The second follows the store's identity, which is a UUID. */
 const [FILES_PROTOCOL_AT, WRITER_PROTOCOL_AT] = [12, 73];
@@ -29,8 +33,12 @@ async function openAndClose(address: string, check = storeCheck('a', new Map([['
   await store.open().finally(() => store.close());
 }
 
-/** Returns the directory of a store with these writes, whose header has the next protocol at this position. */
-async function laterStore(writes: readonly StoreWrite[], position = WRITER_PROTOCOL_AT): Promise<string> {
+/** Returns the directory of a store with these writes, whose header has this protocol at this position. */
+async function laterStore(
+  writes: readonly StoreWrite[],
+  position = WRITER_PROTOCOL_AT,
+  protocol = LATER,
+): Promise<string> {
   const directory = scratchDirectory();
   const store = await createStore(`embedded:${directory}`, { node: 'a', preallocates: false });
   await store.open();
@@ -38,15 +46,15 @@ async function laterStore(writes: readonly StoreWrite[], position = WRITER_PROTO
   await store.close();
   const file = join(directory, segmentFile(1));
   const bytes = await readFile(file);
-  bytes.writeUInt32BE(LATER, position);
+  bytes.writeUInt32BE(protocol, position);
   bytes.writeUInt32BE(crc32(bytes.subarray(0, SEGMENT_HEADER_BYTES - 4)), SEGMENT_HEADER_BYTES - 4);
   await writeFile(file, bytes);
   await writeFile(join(directory, 'lock'), 'the process of the later release');
   return directory;
 }
 
-function recordOf(protocol: number): StoreWrite {
-  const value = { id: 'a/0', bytes: packBatch([], 0, 0, undefined, protocol) };
+function recordOf(protocol: number, commands: readonly Command[] = []): StoreWrite {
+  const value = { id: 'a/0', bytes: packBatch(commands, 0, 0, undefined, protocol) };
   return { type: 'record', instance: 0, ballot: { round: 1, node: 'a' }, chosen: true, checksum: 0, value };
 }
 
@@ -76,6 +84,20 @@ test('a store that needs a conversion stays untouched', async () => {
   const before = contentsOf(directory);
   await assert.rejects(openAndClose(address), /has the format before protocol 1/);
   assert.deepEqual(contentsOf(directory), before);
+});
+
+test('a store whose machines are not in rows stays untouched, although the previous release has checked it', async () => {
+  const typed = { id: { origin: 'a', sequence: 0 }, machine: 'shop', ...jsonDraft(1), key: null, ifMaster: null };
+  const writes = [recordOf(1, [typed]), variable(PROTOCOL_VARIABLE, { version: -1, protocol: 2 })];
+  const directory = await laterStore(writes, WRITER_PROTOCOL_AT, 2);
+  const [address, before] = [`embedded:${directory}`, contentsOf(directory)];
+  const checkFor = (name: string) => storeCheck('a', new Map([['a', address]]), { defined: [name], file: 'app.js' });
+  await assert.rejects(
+    openAndClose(address, checkFor('shop')),
+    /state of machine shop in protocol 1, .*; run the previous release until .*, or stop all nodes, .* --machines app.js --from/,
+  );
+  assert.deepEqual(contentsOf(directory), before);
+  await openAndClose(address, checkFor('other'));
 });
 
 test('the command for an old store quotes its paths, and hides its passwords', async () => {
@@ -119,7 +141,10 @@ async function readChanged(sample: string, { section = (_, text) => text, piece 
   }
   const pieces = await Readable.from(log).map(piece).toArray();
   const written = () => states.map((sections) => writeSections(sections));
-  return readableBackup(() => writeBackup(header, written(), Readable.from(pieces)[Symbol.asyncIterator]()));
+  return readableBackup(
+    () => writeBackup(header, written(), Readable.from(pieces)[Symbol.asyncIterator]()),
+    () => conversionApp(NO_APP),
+  );
 }
 
 const withFirstValue = (bytes: Uint8Array) => (piece: BackupValues) => {

@@ -1,10 +1,13 @@
 // Runs real nodes that write or open a sample.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { dirname, join } from 'node:path';
+import type { TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import { ProcessCluster } from '../cluster/cluster.js';
 import { cleanEnvironment, eventually } from '../cluster/node-process.js';
 import { ADMIN_TOKEN, type Answers, assertReads, assertWrites, type Comparison, send } from './answers.js';
+import { machinesOf, nodesOf, unpackFiles } from './samples.js';
 
 /** The settings of every node. Idempotency keys belong to the name of a token, and a store in Redis knows its secret. */
 export const SAMPLE_ENV = {
@@ -32,6 +35,15 @@ export async function runProgram(...args: readonly string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, args, { env })).stdout;
 }
 
+/** Returns the nodes of a part of a sample, such as `protocol-1/files`, with their stores, and with the machines of `app`. */
+export async function stoppedSample(t: TestContext, part: string, app = dirname(part)): Promise<ProcessCluster> {
+  const env = { ...SAMPLE_ENV, PAXMESH_MACHINES: machinesOf(app) };
+  const cluster = await ProcessCluster.make({ nodes: nodesOf(part).length, env });
+  t.after(() => cluster.close());
+  for (const { id } of cluster.nodes) await unpackFiles(`${part}/${id}`, join(cluster.directory, id));
+  return cluster;
+}
+
 /** Restores a backup and starts a node with it, whose wall clock is at `wallMs`. */
 export async function startRestored(
   command: string,
@@ -53,18 +65,12 @@ export async function startRestored(
   }
 }
 
-/** Waits until the outbox of `main` is empty, and all machines are converted. With `isFuture`, also waits for all timers and expiries. */
-export function untilSettled(url: string, isFuture = false): Promise<void> {
+/** Waits until all timers of `main` have fired, and everything with a time to live has expired. */
+export function untilExpired(url: string): Promise<void> {
   const read = async (path: string) => JSON.stringify((await send(url, { line: `GET /v1/groups/main${path}` })).answer);
   return eventually('no work is due', async () => {
-    // This read waits until the node has applied its log.
-    const counter = await read('/machines/counter');
-    const status = await read('');
-    if (/"pendingEvents":[1-9]/.test(status)) return false;
-    if (JSON.stringify((await send(url, { line: 'GET /v1/groups' })).answer).includes('"kind":"conversion"'))
-      return false;
-    if (!isFuture) return true;
-    const expiring = counter + status + (await read('/kv')) + (await read('/locks')) + (await read('/streams'));
+    let expiring = '';
+    for (const path of ['/machines/counter', '', '/kv', '/locks', '/streams']) expiring += await read(path);
     return !/"timers":[1-9]|"dueAtMs":\d|"owner"|\/session"|\/expiring"/.test(expiring);
   });
 }
@@ -76,7 +82,8 @@ export async function assertWhole(
   comparison: Comparison = {},
 ): Promise<void> {
   const { url } = cluster.node('a');
-  await untilSettled(url);
+  // This read waits until the node has applied its log.
+  await send(url, { line: 'GET /v1/groups/main/machines/counter' });
   await assertReads(url, answers, comparison);
   await assertWrites(url, answers, comparison);
   assertAllWasRead(cluster);

@@ -1,38 +1,24 @@
 // Opens the samples in files and their backups. If one of these tests fails, fix the sources: a sample never changes.
+// only in test:all
+// budget: 90 s
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { ProcessCluster } from '../cluster/cluster.js';
-import { CLI } from '../cluster/node-process.js';
+import { CLI, eventually } from '../cluster/node-process.js';
+import { readiness } from '../cluster/pool.js';
 import { scratchDirectory } from '../scratch.js';
-import { answersOf, assertReads } from './answers.js';
-import { SAMPLES } from './builds.js';
+import { answersOf, assertReads, send } from './answers.js';
+import { convertAsPrinted, inFiles } from './converting.js';
 import {
   assertWhole,
   FUTURE_MS,
   runProgram,
-  SAMPLE_ENV,
   startNodes,
   startRestored,
-  untilSettled,
+  stoppedSample,
+  untilExpired,
 } from './sample-nodes.js';
-import {
-  hashesOf,
-  machinesOf,
-  manifest,
-  nodesOf,
-  numberedSamples,
-  samples,
-  unpackBackup,
-  unpackFiles,
-} from './samples.js';
-
-test('no file of a sample was changed, removed or added', () => {
-  const folders = readdirSync(SAMPLES, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  assert.deepEqual(folders.map(({ name }) => name).sort(), [...samples()].sort());
-  assert.deepEqual(samples().flatMap(hashesOf), manifest());
-});
+import { machinesOf, numberedSamples, unpackBackup } from './samples.js';
 
 test('write.js refuses to replace a sample, or to name one after another protocol', async () => {
   const write = (name: string) => runProgram(join(import.meta.dirname, 'write.js'), name);
@@ -46,12 +32,10 @@ for (const sample of numberedSamples()) {
 
   describe(`the sample ${sample}`, () => {
     test('opens whole from files', async (t) => {
-      const env = { ...SAMPLE_ENV, PAXMESH_MACHINES: machines };
-      const cluster = await ProcessCluster.make({ nodes: nodesOf(part).length, env });
-      t.after(() => cluster.close());
-      for (const { id } of cluster.nodes) await unpackFiles(`${part}/${id}`, join(cluster.directory, id));
-      await startNodes(cluster);
-      await assertWhole(cluster, await answersOf(part));
+      const cluster = await stoppedSample(t, part);
+      const isNewHistory = sample === 'protocol-1';
+      await (isNewHistory ? convertAsPrinted(cluster, inFiles) : startNodes(cluster));
+      await assertWhole(cluster, await answersOf(part), { isNewHistory });
     });
 
     test('opens whole from its backup', async (t) => {
@@ -64,8 +48,20 @@ for (const sample of numberedSamples()) {
     test('fires its timers once, and expires its keys, locks and streams, when their time has come', async (t) => {
       const cluster = await startRestored(CLI, await backup(), machines, FUTURE_MS);
       t.after(() => cluster.close());
-      await untilSettled(cluster.node('a').url, true);
+      await untilExpired(cluster.node('a').url);
       await assertReads(cluster.node('a').url, await answersOf(part, 'future'), { isNewHistory: true });
     });
+  });
+}
+
+for (const part of ['converted', 'waiting']) {
+  test(`the ${part} store of protocol 3 waits for its voters, and has all that protocol 1 had`, async (t) => {
+    const cluster = await stoppedSample(t, `protocol-3-converted/${part}`, 'protocol-1');
+    const { url } = cluster.node('a');
+    cluster.startAll();
+    await eventually('it waits', async () => /a majority of a, b and c/.test(await readiness(cluster.node('a'))));
+    for (const id of ['b', 'c']) await send(url, { line: `DELETE /v1/groups/main/members/${id}` });
+    await startNodes(cluster);
+    await assertWhole(cluster, await answersOf('protocol-1/files'), { isNewHistory: true });
   });
 }

@@ -17,7 +17,7 @@ export function samples(): readonly string[] {
   return [...new Set(manifest().map((line) => line.split(/ {2}|\//)[1] ?? ''))];
 }
 
-/** Returns the samples that every later build must open without a conversion, and that have recorded answers. */
+/** Returns the samples that have recorded answers in today's API. */
 export function numberedSamples(): readonly string[] {
   return samples().filter((name) => name.startsWith('protocol-'));
 }

@@ -10,6 +10,9 @@ import { RedisServer } from '../redis-server.js';
 import { answersOf, send } from './answers.js';
 import {
   assertConverted,
+  convertAsPrinted,
+  inFiles,
+  inRedis,
   printedCommand,
   refusalOf,
   sampleCluster,
@@ -19,9 +22,6 @@ import {
   useStore,
 } from './converting.js';
 import { unpackBuild, unpackRedis } from './samples.js';
-
-const inRedis = (url: string) => `${url}?name=main-converted`;
-const inFiles = (store: string) => `${store}-converted`;
 
 async function redisFor(t: TestContext): Promise<RedisServer> {
   const redis = await RedisServer.start();
@@ -122,12 +122,7 @@ describe('servers of the format before protocol 1', { concurrency: 2 }, () => {
     const cluster = await sampleCluster(t, { env: { PAXMESH_STORE: redis.url } });
     for (const { id } of cluster.nodes) await unpackRedis(`unnumbered/redis/${id}`, redis.url);
     const before = await oldKeysIn(redis);
-    const a = cluster.node('a');
-    const { status, stderr } = await shell(
-      `${await printedCommand(cluster, a)} --members ${a.settings['PAXMESH_MEMBERS']}`,
-    );
-    assert.equal(status, 0, stderr);
-    await startConverted(cluster, a, inRedis);
+    await convertAsPrinted(cluster, inRedis);
     await assertConverted(cluster, await answersOf('unnumbered/redis'));
     assert.deepEqual(await oldKeysIn(redis), before);
   });

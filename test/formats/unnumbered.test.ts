@@ -1,7 +1,7 @@
 // Converts what commit 0928266f has stored in files and in backups.
+// only in test:all
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import type { ProcessCluster } from '../cluster/cluster.js';
@@ -9,7 +9,8 @@ import { answersOf, assertReads, send } from './answers.js';
 import {
   assertConverted,
   contentsOf,
-  printedCommand,
+  convertAsPrinted,
+  inFiles,
   refusalOf,
   sampleCluster,
   shell,
@@ -17,7 +18,7 @@ import {
   storeOf,
 } from './converting.js';
 import { clockAt } from './sample-nodes.js';
-import { unpackBackup, unpackBuild, unpackFiles } from './samples.js';
+import { machinesOf, unpackBackup, unpackBuild, unpackFiles } from './samples.js';
 
 const answers = await answersOf('unnumbered/files');
 const CLOCK = clockAt(answers.writtenAtMs + 60_000);
@@ -30,7 +31,9 @@ async function stopped(t: TestContext, part: string, nodes = 1): Promise<Process
 
 function convert(cluster: ProcessCluster, ...nodes: string[]) {
   const from = nodes.map((id) => `--from ${storeOf(cluster.node(id))}`).join(' ');
-  return shell(`paxmesh convert --node a ${from} --store embedded:${cluster.directory}/a-converted`);
+  return shell(
+    `paxmesh convert --node a --machines ${machinesOf('unnumbered')} ${from} --store embedded:${cluster.directory}/a-converted`,
+  );
 }
 
 async function restore(cluster: ProcessCluster, part: string, options = '') {
@@ -43,39 +46,21 @@ async function restore(cluster: ProcessCluster, part: string, options = '') {
 describe('the format before protocol 1', { concurrency: 2 }, () => {
   test('the command that a node prints converts its cluster, with the values that only others have', async (t) => {
     const cluster = await stopped(t, 'files', 3);
-    const a = cluster.node('a');
     const stores = () => cluster.nodes.map(({ id }) => contentsOf(join(cluster.directory, id)));
     const before = stores();
-    const { status, stdout, stderr } = await shell(
-      `${await printedCommand(cluster, a)} --members ${a.settings['PAXMESH_MEMBERS']}`,
-    );
-    assert.equal(status, 0, stderr);
+    const stdout = await convertAsPrinted(cluster, inFiles);
     assert.match(stdout, /^group main {2}gid \w+ {2}converted through instance \d+, from the store of b$/m);
     assert.match(stdout, /dropped {2}queue \S*early, with 2 finished jobs/);
     assert.match(stdout, /dropped {2}consumer of-notes, which has handled all commands of notes/);
     assert.match(stdout, /start a with the new store, then b and c with empty stores/);
-    await startConverted(cluster, a, (old) => `${old}-converted`);
     await assertConverted(cluster, answers);
     assert.deepEqual(stores(), before);
   });
 
-  test('a store that an earlier release has converted opens whole', async (t) => {
+  test('a store that an earlier release has converted to protocol 1 is converted again', async (t) => {
     const cluster = await sampleCluster(t, { nodes: 1 });
     await unpackFiles('converted/a', join(cluster.directory, 'a'));
-    await startConverted(cluster, cluster.node('a'), (store) => store);
-    await assertConverted(cluster, answers);
-  });
-
-  test('commit 260645b4 stops before it replays a converted command, and the store stays whole', async (t) => {
-    const cluster = await sampleCluster(t, { nodes: 1 });
-    const a = cluster.node('a');
-    await unpackFiles('converted/a', join(cluster.directory, 'a'));
-    const { program } = a;
-    a.program = [await unpackBuild('protocol-1', cluster.directory), 'serve'];
-    assert.match(await refusalOf(a), /only knows protocol 1; upgrade this node/);
-    a.program = program;
-    await truncate(a.logFile);
-    await startConverted(cluster, a, (store) => store);
+    await convertAsPrinted(cluster, inFiles);
     await assertConverted(cluster, answers);
   });
 
@@ -118,6 +103,11 @@ describe('the format before protocol 1', { concurrency: 2 }, () => {
     assert.equal(status, 1);
     assert.match(stderr, /group main: acknowledged values might only be in the stores of a and c; add those to --from/);
     assert.ok(!existsSync(join(cluster.directory, 'a-converted')));
+    const [a, c] = ['a', 'c'].map((id) => storeOf(cluster.node(id)));
+    assert.match(
+      (await shell(`paxmesh convert --node a --from ${a} --from ${c} --store ${a}-new`)).stderr,
+      /group main: the log has commands of machine \w+; add --machines FILE/,
+    );
     assert.match((await convert(cluster, 'a', 'c')).stdout, /from the store of c/);
     assert.match((await convert(cluster, 'a', 'c')).stderr, /--store already has a finished conversion/);
   });
@@ -174,6 +164,6 @@ describe('the format before protocol 1', { concurrency: 2 }, () => {
     await assertReads(a.url, await answersOf('unnumbered/plain'), { isUnnumbered: true });
     await send(a.url, { line: 'PUT /v1/groups/main/kv/plan', body: 'gold' });
     await a.kill();
-    assert.match((await convert(cluster, 'a')).stderr, /store 1 of --from already has the current format/);
+    assert.match((await convert(cluster, 'a')).stderr, /these stores need no conversion/);
   });
 });

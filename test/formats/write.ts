@@ -5,14 +5,16 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { fail, parseOptions, print } from '../../scripts/program.js';
 import { GROUP_LIMITS } from '../../src/state/limits.js';
+import { ProcessCluster } from '../cluster/cluster.js';
 import { eventually } from '../cluster/node-process.js';
 import { RedisServer } from '../redis-server.js';
-import { type Answers, assertReads, sendAll } from './answers.js';
+import { type Answers, assertReads, send, sendAll } from './answers.js';
 import { build, ROOT } from './builds.js';
 import { fill, fillArchive, G, SampleWriter, YEARS_MS } from './contents.js';
-import { FUTURE_MS, startRestored, untilSettled } from './sample-nodes.js';
-import { addSample, hasSample, unpackBuild } from './samples.js';
+import { FUTURE_MS, runProgram, SAMPLE_ENV, startRestored, untilExpired } from './sample-nodes.js';
+import { addSample, hasSample, machinesOf, packStore, unpackBuild, unpackFiles } from './samples.js';
 import {
+  addressesOf,
   commandOf,
   MACHINES,
   saveAnswers,
@@ -60,6 +62,7 @@ await writeFile(
 await writePart('files', 3, {});
 const redis = await RedisServer.start();
 await writePart('redis', 1, { PAXMESH_STORE: redis.url }).finally(() => redis.stop());
+await writeConverted();
 await saveCode(await build({}, checkout), sample);
 await addSample(name, sample);
 await rm(directory, { recursive: true });
@@ -71,17 +74,26 @@ print(`wrote test/formats/${name}`);
  */
 async function writePart(part: string, nodes: number, env: Record<string, string>): Promise<void> {
   const folder = join(sample, part);
-  const cluster = await startFirstVersions(nodes, [oldCommand, 'serve'], env);
+  const cluster = await startFirstVersions(nodes, [oldCommand, 'serve'], {});
   const writer = new SampleWriter(cluster.node('a').url);
   const checkpoint = async (group = 'main'): Promise<void> => {
     for (const url of cluster.urls) await new SampleWriter(url).call(`POST /v1/groups/${group}/checkpoints`);
   };
   const upgrade = async (): Promise<void> => {
     await Promise.all(cluster.nodes.map((node) => node.stop()));
-    for (const node of cluster.nodes) node.program = [rareCommand, 'serve'];
+    const from = cluster.nodes.flatMap(({ settings }) => ['--from', settings['PAXMESH_STORE'] ?? '']);
+    for (const node of cluster.nodes) {
+      node.program = [rareCommand, 'serve'];
+      node.settings = { ...node.settings, PAXMESH_STORE: `${node.settings['PAXMESH_STORE']}-converted`, ...env };
+    }
+    const { PAXMESH_STORE: store = '', PAXMESH_MACHINES: machines = '' } = cluster.node('a').settings;
+    await runProgram(command, 'convert', '--node', 'a', '--machines', machines, ...from, '--store', store);
     cluster.startAll();
     await cluster.untilReady();
-    await untilSettled(writer.url);
+    await eventually('all nodes vote', async () => {
+      const { answer } = await send(writer.url, { line: `GET ${G}/members` });
+      return !JSON.stringify(answer).includes('learner');
+    });
   };
 
   for (const name of ['ada', 'bob']) await writer.command('members', { type: 'join', name, expiresInMs: YEARS_MS });
@@ -118,11 +130,43 @@ async function writePart(part: string, nodes: number, env: Record<string, string
   await cluster.close();
 }
 
+/** Saves the store that the sample of protocol 1 becomes, before its first start, and with a checkpoint while it waits for b and c. */
+async function writeConverted(): Promise<void> {
+  const env = { ...SAMPLE_ENV, PAXMESH_MACHINES: machinesOf('protocol-1') };
+  const cluster = await ProcessCluster.make({ program: [command, 'serve'], env, envOf: addressesOf(3) });
+  const a = cluster.node('a');
+  const { PAXMESH_STORE: store = '', PAXMESH_MEMBERS: members = '' } = a.settings;
+  const from: string[] = [];
+  for (const { id } of cluster.nodes)
+    from.push('--from', await unpackFiles(`protocol-1/files/${id}`, join(directory, id)));
+  await runProgram(
+    command,
+    'convert',
+    '--node',
+    'a',
+    '--machines',
+    env.PAXMESH_MACHINES,
+    ...from,
+    '--store',
+    store,
+    '--members',
+    members,
+  );
+  await packStore(store, 'a', join(sample, 'converted', 'a'));
+  a.start();
+  await eventually('a checkpoint', () =>
+    new SampleWriter(a.url).call(`POST ${G}/checkpoints`).then(Boolean, () => false),
+  );
+  await a.kill();
+  await packStore(store, 'a', join(sample, 'waiting', 'a'));
+  await cluster.close();
+}
+
 /** Returns the answers of a node that has restored the backup after all timers and expiries were due. */
 async function futureOf(answers: Answers, backup: string): Promise<Answers> {
   const cluster = await startRestored(command, backup, MACHINES, FUTURE_MS);
   const { url } = cluster.node('a');
-  await untilSettled(url, true);
+  await untilExpired(url);
   const requests = answers.reads.filter(({ line }) => /main\/(?:kv|locks|machines|streams\/rung$)/.test(line));
   const reads = await sendAll(url, requests);
   await cluster.close();

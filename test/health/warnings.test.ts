@@ -173,34 +173,20 @@ test('an index that has failed needs attention', () => {
   assert.equal(line, "warning: group main: machine holds can't look anything up in an index of users");
 });
 
-test('a migration that waits or runs is mentioned, and one that has failed needs attention', () => {
-  const waiting = { kind: 'conversion', version: 2, node: null, failure: null } as const;
+test('a migration that runs is mentioned, and one that has failed needs attention', () => {
+  const migrate = { kind: 'migrate', version: 2, node: null, failure: null } as const;
   const migrations = [
-    waiting,
-    { ...waiting, kind: 'migrate', node: 'b' },
-    { ...waiting, kind: 'migrate', failure: 'migrate has thrown Error: a bug' },
+    { ...migrate, node: 'b' },
+    { ...migrate, failure: 'migrate has thrown Error: a bug' },
   ] as const;
   assert.deepEqual(
     migrations.flatMap((migration) => machineLines({ migration }).slice(1, 3)),
     [
-      "notice: group main: machine holds is not converted to rows yet, so don't change its rules",
       'notice: group main: machine holds is being migrated to version 2 on b, and its commands wait',
       "warning: group main: machine holds can't be migrated to version 2, and keeps running as it is",
       '  migrate has thrown Error: a bug',
     ],
   );
-});
-
-test('the rules must stay until the last node has converted the machine', () => {
-  const withLaggard = (kind: 'conversion' | 'migrate') => {
-    const laggard = withMachine({ migration: { kind, version: 1, node: 'b', failure: null } }, 5);
-    return linesOf([node('a', withMachine({})), node('b', withMachine({})), node('c', laggard)]);
-  };
-  assert.deepEqual(withLaggard('conversion'), [
-    WELL,
-    "notice: group main: machine holds is not converted to rows yet, so don't change its rules",
-  ]);
-  assert.deepEqual(withLaggard('migrate'), [WELL]);
 });
 
 test('consumers that fail, are trimmed or lag are named on all pages, and so is a group that cannot be read', async () => {

@@ -46,7 +46,7 @@ test('an invalid system command is refused before it is proposed, and changes no
       const replicated = new ReplicatedState(founding, []);
       const shown = `${machine} ${bytes.toString('utf8', 0, 60)}`;
       const isPatch = machine === SETTINGS && bytes.toString() === '{}';
-      const draft = replicated.machine(machine)?.checkDraft?.(command(machine, bytes), { protocol: 1, isSystem: true });
+      const draft = replicated.machine(machine)?.checkDraft?.(command(machine, bytes), { isSystem: true });
       assert.equal(draft !== undefined && 'rejected' in draft, !isPatch, shown);
       const before = [replicated.membership.membership, replicated.master.state, replicated.settings.retention];
       const [outcome] = applyTo(replicated, 0, [command(machine, bytes)]);

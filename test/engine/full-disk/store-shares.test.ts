@@ -99,11 +99,3 @@ test('a quota does not shrink the share of a group', async () => {
   await cluster.run(3000);
   assert.ok(cluster.group('a', 't1').log.firstKept <= first);
 });
-
-test('no share is committed while a member only knows protocol 1', async () => {
-  const cluster = await start({ protocols: (id) => ({ oldest: 1, newest: id === 'c' ? 1 : 2 }) });
-  for (const group of TENANTS) await addValue(cluster, group);
-  await overwrite(cluster, TENANTS, 2);
-  await cluster.run(3000);
-  assert.equal(cluster.node('a').main.replicated.settings.shares, undefined);
-});

@@ -2,7 +2,6 @@
 // only in test:all
 import assert from 'node:assert/strict';
 import { Paxmesh } from '../../../packages/client/src/index.js';
-import { PROTOCOLS } from '../../../src/state/format/protocol.js';
 import { ProcessCluster } from '../../cluster/cluster.js';
 import { eventually, pause } from '../../cluster/node-process.js';
 import { runInServers } from '../../world/app-servers.js';
@@ -215,18 +214,5 @@ test('a value that crashes or blocks the only node is set aside', async () => {
     await assertSetAside(single, 'single-blocks', 'block');
   } finally {
     await single.close();
-  }
-});
-
-test('a cluster that still uses protocol 1 lends a doubtful batch without announcing it', async () => {
-  simulation.nodes.protocolsFor = () => ({ ...PROTOCOLS, newest: 1 });
-  const old = await ProcessCluster.start({ nodes: 1 });
-  const ask = (method: string, path: string, body?: object) => call(method, path, body, old.urls[0]);
-  try {
-    await ask('POST', '/streams/old', {});
-    await ask('PUT', '/consumers/old', { streamPrefix: 'old' });
-    assert.equal((await ask('POST', '/batches/old?loan=first')).json.values.length, 1);
-  } finally {
-    await old.close();
   }
 });

@@ -47,12 +47,6 @@ test('a consumer with nothing to handle holds nothing, even if it was started in
   }
 });
 
-test('a consumer holds nothing while a member only knows protocol 1, so that all nodes keep the same log', async () => {
-  const { cluster, first } = await withOrder({ protocols: (id) => ({ oldest: 1, newest: id === 'c' ? 1 : 2 }) });
-  await addGarbage(cluster);
-  assert.ok(Math.min(...firstKept(cluster)) > first);
-});
-
 for (const op of ['reset', 'delete']) {
   test(`a store that a consumer has filled names it, and accepts its ${op} from the last reserve`, async () => {
     const cluster = await VirtualCluster.start({ nodes: ['a'], segmentBytes: TOTAL / 128, diskBytes: { a: TOTAL } });

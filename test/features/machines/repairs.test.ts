@@ -1,7 +1,6 @@
 // Repairs and drops in a cluster: without the code, and across deploys and restores.
 import assert from 'node:assert/strict';
 import { type AnyMachine, defineMachine } from 'paxmesh';
-import { PROTOCOLS } from '../../../src/state/format/protocol.js';
 import { ProcessCluster } from '../../cluster/cluster.js';
 import { NodeProcess } from '../../cluster/node-process.js';
 import { inWorld } from '../../world/tests.js';
@@ -119,21 +118,4 @@ inCluster('a dropped machine loses its rows and timers, and a later deploy start
   assert.deepEqual([await admin.query(), (await admin.listed()).timers], [[0, null, 0], 0]);
   await admin.propose(1);
   for (const id of 'abc') assert.equal((await adminOf(cluster, id).all('rows', { field: 'byId' })).length, 1);
-});
-
-test('nothing is repaired or dropped while the cluster has protocol 1', async () => {
-  simulation.nodes.definitionsFor = () => [users(true)];
-  simulation.nodes.protocolsFor = (id) => (id === 'c' ? { oldest: 1, newest: 1 } : PROTOCOLS);
-  const cluster = await ProcessCluster.start();
-  try {
-    const admin = adminOf(cluster, 'a');
-    await admin.propose(1);
-    for (const request of [() => admin.put('byId', 'u0', '1'), () => admin.delete('byId', 'u0'), () => admin.drop()])
-      await assert.rejects(request, { code: 'needs-upgrade' });
-    const { items } = await admin.send('GET /instances', { from: 0, all: true, machines: '$machines' });
-    assert.doesNotMatch(JSON.stringify(items), /\$machines/);
-  } finally {
-    simulation.nodes.protocolsFor = () => PROTOCOLS;
-    await cluster.close();
-  }
 });

@@ -132,7 +132,7 @@ test('10,000 timers that are due together fire in few instances, in order, while
   const { proposals, log, replicated } = cluster.node(cluster.master).main;
   let writes = 0;
   do await cluster.result(proposals.submit({ machine: 'log', ...jsonDraft(++writes) }));
-  while (replicated.machine('alarms')?.definedTimers?.size !== 0);
+  while (replicated.appMachine('alarms')?.definedTimers.size !== 0);
   assert.deepEqual(
     await rung(),
     names.map((name) => `${name}@1`),
