@@ -106,7 +106,7 @@ export class MachineConversion {
     const edited = [...replay.changed].filter((name) => !this.#app.allowChangedReplay.includes(name));
     if (edited.length > 0)
       throw new NotConvertible(
-        `replaying the log gives machine ${edited.join(' or ')} other outcomes or another state than it had; convert with the former rules, and edit them afterwards; if the code is unchanged, it is not deterministic, so set PAXMESH_ALLOW_CHANGED_REPLAY=${edited.join(',')}`,
+        `replaying the log gives machine ${edited.join(' or ')} other outcomes or another state than it had; convert with the former rules and initial, and edit them afterwards; if the code is unchanged, it is not deterministic, so set PAXMESH_ALLOW_CHANGED_REPLAY=${edited.join(',')}`,
       );
     this.#stateBytes += replicated.stateBytes;
     const moment = { timeMs: replicated.timeMs, wallMs: replicated.metadata.marks.end.latestMs };
