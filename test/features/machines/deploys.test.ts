@@ -44,6 +44,20 @@ test('a field that a deploy adds starts with its initial value, survives a rollb
   assert.deepEqual([await read(), await propose(0), await read(), await propose(1)], [15, true, null, 1]);
 });
 
+test('a new field that migrate leaves out starts with its initial value', async () => {
+  const next = defineMachine({
+    name: 'users',
+    version: 2,
+    initial: () => ({ ...first.initial(), waiting: new Set(['ada']) }),
+    upgrade: { from: first, migrate: (state) => state as never },
+    apply: ({ users, waiting }, name: string) => [users.size, ...waiting.add(name)],
+  });
+  const { deploy, propose } = await threeNodes(first);
+  await propose(2);
+  await deploy([next]);
+  assert.deepEqual(await propose('bob', { version: 2 }), [2, 'ada', 'bob']);
+});
+
 test('a command works on every node while only one has its machine, its function or its schema', async () => {
   const counter = (apply: object, more = {}) =>
     defineMachine({ name: 'users', initial: () => ({ n: 0 }), apply, ...more } as never) as AnyMachine;
