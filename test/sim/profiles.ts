@@ -556,7 +556,7 @@ function withEvents(profiles: readonly Draw[]): Draw {
 }
 
 /** Replaces the code of the nodes during a run with events. It's long, because the cluster waits for seconds for a silent runner. */
-function withDeploys(deploys: Plan['deploys']): Draw {
+function withDeploys(): Draw {
   const { swarm: any, 'short-log': trimmed, 'full-disk': full, 'power-cut': cut } = WITHOUT_EVENTS;
   const draw = withEvents([any, quiet, trimmed, full, cut]);
   return (swarm, random) => {
@@ -568,7 +568,7 @@ function withDeploys(deploys: Plan['deploys']): Draw {
     return {
       ...base,
       ...Object.fromEntries(slowed),
-      deploys,
+      deploys: true,
       ballast: 0,
       eventThinkMs: (stretch * base.durationMs) / 60,
     };
@@ -587,8 +587,7 @@ const DRAWS = {
   ...WITHOUT_EVENTS,
   'short-log': withLateKeys(WITHOUT_EVENTS['short-log']),
   events: withEvents(Object.values(WITHOUT_EVENTS)),
-  deploys: withDeploys('apps'),
-  upgrade: withDeploys('upgrade'),
+  deploys: withDeploys(),
   // Commands are refused after they have run, and timers wait for space.
   'events-on-full-disks': withEvents([WITHOUT_EVENTS['full-disk'], WITHOUT_EVENTS['streams-on-full-disks']]),
   // Nodes restore their rows and timers from checkpoints, and resume instances that have halted them.

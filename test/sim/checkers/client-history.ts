@@ -6,16 +6,8 @@ import type { Command } from '../../../src/state/format/command.js';
 import { demand } from '../violation.js';
 import type { KeyOrder } from './kv-model.js';
 
-/** What became of a command in the log. Only `executed` changes state, and `failed`, which has thrown halfway in protocol 1. */
-export type Verdict =
-  | 'executed'
-  | 'failed'
-  | 'rejected'
-  | 'refused'
-  | 'duplicate'
-  | 'replayed'
-  | 'reused'
-  | 'precondition';
+/** What became of a command in the log. Only `executed` changes state. */
+export type Verdict = 'executed' | 'rejected' | 'refused' | 'duplicate' | 'replayed' | 'reused' | 'precondition';
 
 /** Codes that are given only for a command that is in the log. */
 const REFUSALS: ReadonlySet<string> = new Set([
@@ -215,7 +207,7 @@ export class ClientHistory {
 }
 
 function hasEffect(execution: Execution | null): boolean {
-  return execution?.verdict === 'executed' || execution?.verdict === 'failed';
+  return execution?.verdict === 'executed';
 }
 
 function at(execution: Execution): string {

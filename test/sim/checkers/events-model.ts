@@ -1,8 +1,7 @@
 // A second implementation of the machines from `defineMachine`. It runs the scripts in the chosen log on real objects, and never
 // looks at a node's rows or timers. So it knows what each command must answer and append, and which state each instance leaves.
 //
-// A command in rows runs on its proposer, so the log says which random numbers it got, and whether a flaky one threw. A command of
-// protocol 1 runs on every node: an error doesn't undo it, and its events wait for a later instance.
+// A command runs on its proposer, so the log says which random numbers it got, and whether a flaky one threw.
 import { isDeepStrictEqual } from 'node:util';
 import type { GroupId, InstanceId, NodeId } from '../../../src/core/ids.js';
 import type { Command } from '../../../src/state/format/command.js';
@@ -29,13 +28,6 @@ interface ModelEvent {
   readonly metadataJson: string | null;
 }
 
-/** The events of a command of protocol 1. */
-interface Waiting {
-  readonly machine: string;
-  readonly where: string;
-  readonly events: readonly ModelEvent[];
-}
-
 interface ModelTimer {
   readonly script: scripts.Script;
   readonly clock: 'timeMs' | 'wallMs';
@@ -52,8 +44,6 @@ interface Machine {
   state: scripts.ScriptState;
   /** 0 until the log has shown it. */
   version: number;
-  /** Whether it has had a command of protocol 1, and isn't converted yet. */
-  isFormer: boolean;
   readonly timers: Map<string, ModelTimer>;
   /** The sum of the state after each instance that may have changed it. */
   readonly sums: [instance: InstanceId, sum: number][];
@@ -79,16 +69,13 @@ export class EventsModel {
     'postponed timers': 0,
     'commands blamed for a crash': 0,
     'commands of a newer app': 0,
-    'commands of protocol 1': 0,
     migrations: 0,
-    conversions: 0,
   };
   readonly rewrites: RewritesModel;
   readonly #group: GroupId;
   readonly #streams: StreamsModel;
   readonly #now: () => number;
   readonly #machines = new Map(EVENT_MACHINES.map((name) => [name, newMachine(name)]));
-  readonly #outbox: Waiting[] = [];
 
   constructor(group: GroupId, streams: StreamsModel, now: () => number) {
     this.#group = group;
@@ -105,17 +92,15 @@ export class EventsModel {
     const timer = command.timer === undefined ? undefined : machine.timers.get(command.timer);
     const call = { machine, script, moment, where, since: timer?.notBefore ?? sentAt(script.n) };
     const outcome = command.executionResult && recordedOutcomeOf(command.executionResult);
+    demand(!!outcome, 'all-or-nothing', () => `${where} has no outcome in the log`);
     this.rewrites.mustNotRun(machine.name, where);
-    const effect = outcome
-      ? this.#runInRows(call, command.timer, outcome, added)
-      : this.#runFormer(call, command.timer);
+    const effect = this.#runCall(call, command.timer, outcome, added);
     machine.sums.push([moment.instance, scripts.sumOf(machine.state)]);
     return effect;
   }
 
-  #runInRows(call: Call, timer: string | undefined, outcome: CommandOutcome, added: readonly StreamValue[]): Effect {
+  #runCall(call: Call, timer: string | undefined, outcome: CommandOutcome, added: readonly StreamValue[]): Effect {
     const { machine, script, moment, where } = call;
-    demand(!machine.isFormer, 'rewrites-are-whole', () => `${where} runs on rows, but its state isn't converted`);
     if (timer !== undefined) {
       const due = machine.timers.get(timer);
       demand(due !== undefined && isDeepStrictEqual(due.script, script), 'timers-fire-once', () => {
@@ -167,24 +152,6 @@ export class EventsModel {
     this.counts['postponed timers']++;
   }
 
-  /** The log can have the command of a timer that an earlier command of the same instance has cleared or replaced. */
-  #runFormer(call: Call, timer: string | undefined): Effect {
-    const { machine, script, moment, where } = call;
-    Object.assign(machine, { isFormer: true, version: 1 });
-    this.counts['commands of protocol 1']++;
-    if (timer !== undefined) {
-      const due = machine.timers.get(timer);
-      if (due === undefined || !isDeepStrictEqual(due.script, script) || moment[due.clock] < due.atMs)
-        return { code: 'precondition-failed', result: null };
-      this.#fire(call, timer);
-    }
-    const events = script.ending === 'reject' ? [] : this.#applyEffects(call, scripts.PLAIN);
-    if (events.length > 0) this.#outbox.push({ machine: machine.name, where, events });
-    scripts.change(machine.state, script, scripts.PLAIN);
-    const code = REFUSALS[script.ending];
-    return { code, result: code === null ? scripts.resultOf(machine.state, script, 1) : null };
-  }
-
   #fire({ machine, where }: Call, name: string): void {
     const { clock, notBefore } = machine.timers.get(name) as ModelTimer;
     // The group's time has whole milliseconds.
@@ -215,14 +182,6 @@ export class EventsModel {
     return events;
   }
 
-  /** The outbox has added these values to streams. They must be all events of the oldest commands that wait. */
-  appendWaiting(added: readonly StreamValue[], moment: Moment): void {
-    for (const given = added.map(eventIn); given.length > 0; ) {
-      const events = this.#outbox.shift()?.events ?? [];
-      this.#append(given.splice(0, events.length || given.length), events, moment);
-    }
-  }
-
   #append(given: readonly ModelEvent[], events: readonly ModelEvent[], moment: Moment): void {
     demand(isDeepStrictEqual(given, events), 'events-once-in-order', () => {
       return `${this.#group}/${moment.instance} appends ${JSON.stringify(given)}, not ${JSON.stringify(events)}`;
@@ -233,13 +192,9 @@ export class EventsModel {
 
   #rewritten(name: string, version: number, instance: InstanceId): void {
     const machine = this.#machines.get(name) as Machine;
-    const waiting = this.#outbox.find((each) => each.machine === name);
-    demand(waiting === undefined, 'events-once-in-order', () => {
-      return `${this.#group}/${instance} ends the conversion before the events of ${waiting?.where} are appended`;
-    });
-    this.counts[version === 1 ? 'conversions' : 'migrations']++;
-    if (version > 1) machine.state = scripts.migrate(machine.state);
-    Object.assign(machine, { isFormer: false, version });
+    this.counts.migrations++;
+    machine.state = scripts.migrate(machine.state);
+    machine.version = version;
     machine.sums.push([instance, scripts.sumOf(machine.state)]);
   }
 
@@ -251,16 +206,14 @@ export class EventsModel {
     });
   }
 
-  /** Says which events wait, which timer has yet to fire or which rewrite has yet to end, or returns null. */
+  /** Says which timer has yet to fire or which rewrite has yet to end, or returns null. */
   lackAmong(living: readonly SimNode[]): string | null {
-    const [waiting] = this.#outbox;
-    if (waiting !== undefined) return `the events of ${waiting.where} are missing`;
     const apps = living.flatMap(({ id, running }) => {
       const members = running?.group(this.#group)?.members.list().members ?? [];
       return running && members.some((member) => member.id === id && member.role === 'voter') ? running.app : [];
     });
-    for (const { name: machine, isFormer, timers, version } of this.#machines.values()) {
-      if (this.rewrites.isUnfinished(machine, isFormer)) return `${this.#group} has not rewritten ${machine}`;
+    for (const { name: machine, timers, version } of this.#machines.values()) {
+      if (this.rewrites.isRunning(machine)) return `${this.#group} has not rewritten ${machine}`;
       for (const [name, { clock, atMs, isAwaited, script }] of timers) {
         if (isAwaited && apps.some((app) => canRun(app, machine, version, script)))
           return `${this.#group} has not fired ${name} of ${machine}, which is due at ${clock} ${atMs}`;
@@ -281,7 +234,7 @@ const REFUSALS = {
 
 function newMachine(name: string): Machine {
   const state = { ...scripts.initialState(), marks: new Set<number>() };
-  return { name, state, version: 0, isFormer: false, timers: new Map(), sums: [[-1, scripts.sumOf(state)]] };
+  return { name, state, version: 0, timers: new Map(), sums: [[-1, scripts.sumOf(state)]] };
 }
 
 function eventIn({ stream, bytes, metadataJson }: StreamValue): ModelEvent {

@@ -1,4 +1,4 @@
-// Follows the migrations and conversions of typed machines through the log. Each machine has at most one at a time, takes no
+// Follows the migrations of typed machines through the log. Each machine has at most one at a time, takes no
 // command during it, and only takes rows from the one that is running.
 import type { GroupId, InstanceId, NodeId } from '../../../src/core/ids.js';
 import type { RewriteCommand } from '../../../src/features/machines/rewrites.js';
@@ -17,16 +17,11 @@ type OnEnd = (machine: string, version: number, instance: InstanceId) => void;
 export class RewritesModel {
   readonly counts = { 'parts of rewrites': 0, 'stale parts': 0, 'failed rewrites': 0, 'abandoned rewrites': 0 };
   hasAnnouncements = false;
-  /** Whether the log has switched to protocol 2. */
-  hasRows = false;
   /** Called after each command that leaves a rewrite running. */
   onProgress: (runner: NodeId) => void = () => {};
   readonly #group: GroupId;
   readonly #onEnd: OnEnd;
   readonly #running = new Map<string, Running>();
-  /** The machines whose next attempt comes later than a run waits: after an error, or after the second crash. */
-  readonly #paused = new Set<string>();
-  readonly #abandoned = new Set<string>();
 
   constructor(group: GroupId, onEnd: OnEnd) {
     this.#group = group;
@@ -57,7 +52,6 @@ export class RewritesModel {
     else if (op === 'fail') {
       this.counts['failed rewrites']++;
       this.#running.delete(machine);
-      this.#paused.add(machine);
     } else {
       this.counts['parts of rewrites']++;
       if (command.end !== undefined && this.#running.delete(machine))
@@ -74,7 +68,6 @@ export class RewritesModel {
       if (!heads.includes(machine)) continue;
       this.counts['abandoned rewrites']++;
       this.#running.delete(machine);
-      (this.#abandoned.has(machine) ? this.#paused : this.#abandoned).add(machine);
     }
   }
 
@@ -83,8 +76,7 @@ export class RewritesModel {
     demand(id === undefined, 'rewrites-are-whole', () => `${where} runs during the rewrite that began in ${id}`);
   }
 
-  /** Returns whether a rewrite is running, or a conversion is due. */
-  isUnfinished(machine: string, isFormer: boolean): boolean {
-    return this.#running.has(machine) || (isFormer && this.hasRows && !this.#paused.has(machine));
+  isRunning(machine: string): boolean {
+    return this.#running.has(machine);
   }
 }

@@ -10,22 +10,19 @@ const ABANDONED_MS = 6500;
 const BROKEN_MS = 1200;
 
 export function startDeploys({ checkers, network, nodes, plan, random, time }: FaultsOptions): void {
-  if (plan.deploys === 'none') return;
+  if (!plan.deploys) return;
   const restart = (node: SimNode): void => {
     node.crash();
     time.after(random.between(5, 300), () => node.start());
   };
-  const isUpgrade = plan.deploys === 'upgrade';
-  const apps = isUpgrade ? [APPS.first] : [APPS.edited, ...(random.below(2) === 0 ? [APPS.broken] : []), APPS.fixed];
+  const apps = [APPS.edited, ...(random.below(2) === 0 ? [APPS.broken] : []), APPS.fixed];
   const steps = apps.flatMap((app) => nodes.map((node) => ({ node, app })));
   let resumesAt = 0;
   time.repeat(random, plan.durationMs / (2.5 * steps.length), plan.durationMs, () => {
-    // A new cluster begins with the protocol of the nodes that have met so far.
-    if (isUpgrade && checkers.some(({ model }) => model.events.counts.events === 0)) return;
     if (time.now < resumesAt) return;
     const [step] = steps;
     if (step === undefined) return;
-    const isRollback = !isUpgrade && random.next() < 0.15;
+    const isRollback = random.next() < 0.15;
     const node = isRollback ? (nodes[random.below(nodes.length)] as SimNode) : step.node;
     node.app = isRollback ? Math.max(APPS.first, node.app - 1) : step.app;
     if (isRollback) steps.push({ node, app: APPS.fixed });

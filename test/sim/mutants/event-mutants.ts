@@ -5,7 +5,7 @@ const RACES = 'test/engine/upgrades/rewrite-races.test.ts';
 const STALE_ROWS = 'the rows of a migration are refused if they arrive after the cluster has given up on it';
 const APPEND = 'const append = (event) => void this.#group.machines.get(STREAM).append(event, context);';
 
-const IN_ROWS: readonly Mutant[] = [
+const IN_COMMANDS: readonly Mutant[] = [
   mutant(
     'a command that ran ahead is used after the tables have changed',
     { 'runs-ahead-need-their-tables': instead('ahead !== null') },
@@ -149,68 +149,4 @@ const IN_DEPLOYS: readonly Mutant[] = [
   ),
 ];
 
-const IN_PROTOCOL_1: readonly Mutant[] = [
-  mutant(
-    'a machine is converted while its events are waiting',
-    { 'conversions-wait-for-the-outbox': never },
-    'events-once-in-order',
-    'upgrade',
-  ),
-  mutant(
-    'a conversion drops the timers',
-    { 'timers-are-converted': instead('timers: []') },
-    'due-work-is-done',
-    'upgrade',
-  ),
-  mutant(
-    'the log names no stream for the events of the outbox',
-    { 'outbox-is-logged-as-a-stream': skip },
-    'consumers-miss-nothing',
-    'upgrade',
-  ),
-  mutant('appended events stay in the outbox', { 'appended-events-leave': skip }, 'events-once-in-order', 'upgrade'),
-  mutant(
-    'in protocol 1, a command that throws loses its events and timers',
-    { 'only-rejections-drop-effects': ['throw error;', "{ ending ??= 'rejected'; throw error; }"] },
-    'events-once-in-order',
-    'upgrade',
-  ),
-  mutant(
-    'in protocol 1, a rejected command keeps its events and timers',
-    { 'rejections-drop-effects': skip },
-    'events-once-in-order',
-    'upgrade',
-  ),
-  mutant(
-    'in protocol 1, a snapshot lacks the timers',
-    { 'snapshots-have-timers': instead('timers: []'), 'digests-have-timers': instead('') },
-    'all-or-nothing',
-    'upgrade',
-  ),
-  mutant(
-    'in protocol 1, a timer fires although it was cleared',
-    { 'only-due-timers-fire': never },
-    'events-once-in-order',
-    'upgrade',
-  ),
-  mutant(
-    'in protocol 1, a postponed timer fires at its former time',
-    { 'timers-wait-for-their-time': instead('true') },
-    'events-once-in-order',
-    'upgrade',
-  ),
-  mutant(
-    'in protocol 1, a replaced timer fires with its former command',
-    { 'timers-have-their-command': instead('true') },
-    'events-once-in-order',
-    'upgrade',
-  ),
-];
-
-export const EVENT_MUTANTS: readonly Mutant[] = [
-  ...IN_ROWS,
-  ...IN_INDEXES,
-  IN_SHARED_OBJECTS,
-  ...IN_DEPLOYS,
-  ...IN_PROTOCOL_1,
-];
+export const EVENT_MUTANTS: readonly Mutant[] = [...IN_COMMANDS, ...IN_INDEXES, IN_SHARED_OBJECTS, ...IN_DEPLOYS];

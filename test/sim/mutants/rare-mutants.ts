@@ -448,12 +448,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     'an edit that revives a refused command halts the group after a crash, until the former code is back',
   ),
   scripted(
-    'only records show that a store has been upgraded',
-    { 'upgrade-is-stored': skip },
-    'test/features/machines/waiting-events.test.ts',
-    'a node that had no space to record its outcomes starts from a log that ends with waiting events',
-  ),
-  scripted(
     'a correct replay halts a node that the majority has overruled',
     { 'overruled-records-do-not-count': instead('') },
     'test/engine/upgrades/edited-rules.test.ts',

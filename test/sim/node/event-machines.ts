@@ -20,8 +20,6 @@ import {
 
 /** In the order of their deploys. */
 export const APPS = {
-  /** The same machines as `first`, on a release that only knows protocol 1. */
-  former: 0,
   first: 1,
   /** Edits a rule, and adds the machine `extra`, the command `mark` and the field `marks`. */
   edited: 2,

@@ -43,7 +43,6 @@ const DATE_MS = Date.UTC(2026, 0);
 const DATE_ERROR_MS = 500;
 /** Short, so that a run gets to switch to a new version. */
 const VERSION_PAUSE_MS = 200;
-const FORMER_PROTOCOLS = { oldest: 1, newest: 1 };
 /** How often a flaky command throws, and how often the first attempt of any is interrupted. */
 const FLAKY_SHARE = 0.5;
 const INTERRUPTED_SHARE = 0.05;
@@ -122,7 +121,7 @@ export class SimNode {
   /** The databases of ledger machines, by group. */
   readonly #databases = new Map<GroupId, LedgerDatabase>();
   /** The app with which its next process starts. */
-  app: number;
+  app: number = APPS.first;
   /** Never starts again. */
   isRetired = false;
   /** How often the disk was lost, and how often a part of it was damaged. */
@@ -149,7 +148,6 @@ export class SimNode {
     hooks: NodeHooks,
   ) {
     this.id = id;
-    this.app = plan.deploys === 'upgrade' ? APPS.former : APPS.first;
     this.disk = disk;
     this.#time = time;
     this.#random = random;
@@ -322,8 +320,7 @@ export class SimNode {
       leaseMs: this.#plan.leaseMs,
       timeoutMs: 1000,
       valueBytesMax: 64 * 1024,
-      protocols: process.app === APPS.former ? FORMER_PROTOCOLS : undefined,
-      ...(this.#plan.deploys === 'apps' && { versionPauseMs: VERSION_PAUSE_MS }),
+      ...(this.#plan.deploys && { versionPauseMs: VERSION_PAUSE_MS }),
       limits: { keepInstancesMin: 1, keysMax, keyMs, pageBytes, moveGainBytesMin, awaitsRestore: false },
     })
       .with(STORE, { store: process.store, opening })
@@ -404,9 +401,8 @@ export class SimNode {
   }
 
   #machines(process: SimProcess, observer: ProcessObserver): MachinesOf {
-    const { deploys, eventClients } = this.#plan;
-    // In protocol 1, every node runs each command, so it can't use random numbers.
-    const luck = () => (deploys === 'upgrade' ? 0 : this.#random.below(1000));
+    const { eventClients } = this.#plan;
+    const luck = () => this.#random.below(1000);
     const definitions = eventMachines(process.app, { luck, fails: () => this.#strikes(FLAKY_SHARE) });
     let wasInterrupted = false;
     // Only a real time limit can stop a function in the middle, so this one strikes before it begins or right after its end.
