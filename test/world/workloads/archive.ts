@@ -1,6 +1,5 @@
 // Readers of streams don't notice that old values are moved into pages, and a consumer fails if it loses deleted ones. The log beyond the
 // limits stays bounded, pages don't count for the limits, and deleted or erased values leave the disks.
-import { mapEvents } from '../../../src/migrations/protocol-1/outbox.js';
 import { StreamErasure } from '../../../src/state/snapshot/stream-erasure.js';
 import { MAIN } from '../../../src/state/system/groups.js';
 import { ALL, eventsIn, ORDERS, type PausedConsumer, through, UNCHANGED, WHOLE } from '../../cluster/events.js';
@@ -104,7 +103,7 @@ async function checkErasure(operator: Operator, events: MovedEvents): Promise<vo
   const { listen, url } = await scene.simulation.network.allocate();
   const settings = { PAXMESH_LISTEN: listen, PAXMESH_MEMBERS: `z=${url}`, PAXMESH_STORE: 'embedded:restored' };
   const restored = new NodeProcess('z', 0, scene.cluster.directory, settings);
-  await scene.simulation.nodes.restore(restored, backup.bytes, undefined, new StreamErasure(mapEvents, [ORDERS]));
+  await scene.simulation.nodes.restore(restored, backup.bytes, undefined, new StreamErasure([ORDERS]));
   restored.start();
   await restored.untilReady();
   const left = [...eventsOn(operator, restored)].find((event) => event.startsWith(ORDERS));

@@ -73,10 +73,9 @@ export function orderMachines(app: number, { onApply, fails }: OrderHooks): read
         for (let part = 0; part < count; part++) append(streamOf(part), { ...event, part } satisfies OrderEvent);
         if (clears !== undefined) clearTimer(clears);
         if (sets !== undefined) setTimer(sets.name, sets.isDate ? new Date(sets.ms) : sets.ms, sets.later);
-        // Protocol 1 doesn't undo changes of the state.
-        if (ending === 'reject') reject('as asked');
         state.luck.set(id, event.luck);
         if (isEdited) (state.newer as Set<string>).add(id);
+        if (ending === 'reject') reject('as asked');
         if (ending === 'throw' || (ending === 'flaky' && fails())) throw new Error('as asked');
       },
       query: (state: { luck: ReadonlyMap<string, number>; migrated: ReadonlySet<number> }): Summary => {
