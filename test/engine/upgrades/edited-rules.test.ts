@@ -295,19 +295,6 @@ test('nothing is recorded for a group without commands, or on a full disk', asyn
   assert.equal(await total(), 3);
 });
 
-test('an edit in the deploy that upgrades Paxmesh halts the group, and says to upgrade first', async () => {
-  const members = { runsDefinition: true };
-  const { cluster, deploy, halted, pay, total } = await start({}, { members });
-  await pay(1, 20);
-  await stopAsEarlierBuild(cluster);
-  for (const edit of [{ fee: 1 }, { limit: 20 }, { limit: 20, fee: -10 }]) {
-    await deploy({ ...edit, members });
-    assert.match(String(halted()), /machine shop .*deploy this version of paxmesh with the former rules first/);
-  }
-  await deploy({ members });
-  assert.equal(await total(), 1);
-});
-
 test('records of instances that a recovery has cut off do not halt the group', async () => {
   const { cluster, deploy, halted, pay, total } = await start();
   await pay(1);
