@@ -226,3 +226,65 @@ test('a recovered cluster has one member and another gid, and refuses the change
   const early = changedMembership(unfounded, { op: 'recover', gid: 'g', expects: -1, newGid: 'h', member }, 0);
   assert.equal('code' in early && early.code, 'precondition-failed');
 });
+
+/** Returns the cluster that a restore on the first of these voters leaves. */
+function awaiting(voters: string): Membership {
+  const [id = '', ...others] = voters;
+  const founder: Member = { id, url: `http://${id}`, role: 'voter', store: 'S' };
+  return after({ gid: 'g', version: VERSION, members: [founder] }, ...others.map(added), { op: 'await' });
+}
+
+const added = (id: string) => ({ op: 'add', id, url: `http://${id}`, role: 'voter', replaces: null });
+const promoted = (id: string) => ({ op: 'promote', id, store: 'P' });
+
+function after(first: Membership, ...changes: readonly object[]): Membership {
+  return changes.reduce((before: Membership, change) => {
+    const { gid, version } = before;
+    const next = changedMembership(before, { gid, expects: version, ...change } as MembershipChange, version + 1);
+    return 'code' in next ? assert.fail(next.code) : next;
+  }, first);
+}
+
+test('a membership waits until more than half of the named voters vote', () => {
+  for (const [voters, needed] of Object.entries({ a: 1, ab: 2, abc: 2, abcd: 3, abcde: 3 })) {
+    for (let count = 1; count <= voters.length; count++) {
+      const { awaited } = after(awaiting(voters), ...[...voters.slice(1, count)].map(promoted));
+      assert.deepEqual(awaited, count < needed ? [...voters] : undefined, `${count} of ${voters}`);
+    }
+  }
+});
+
+test('voters that were not named do not end the wait', () => {
+  const { awaited } = after(awaiting('abc'), added('x'), promoted('x'), added('y'), promoted('y'));
+  assert.deepEqual(awaited, ['a', 'b', 'c']);
+});
+
+test('a named voter no longer counts once it is removed or has another role', () => {
+  const fewer = after(awaiting('abc'), { op: 'remove', id: 'b' });
+  assert.deepEqual(fewer.awaited, ['a', 'c']);
+  assert.deepEqual(after(fewer, added('b'), promoted('b')).awaited, ['a', 'c']);
+  assert.equal(after(fewer, { op: 'update', id: 'c', url: null, role: 'observer' }).awaited, undefined);
+});
+
+test('the wait outlasts other changes, and never begins again', () => {
+  const others = [
+    { op: 'resize', voters: 5 },
+    { op: 'update', id: 'b', url: 'http://moved', role: null },
+    { op: 'readmit', id: 'a', store: 'R' },
+  ];
+  const waiting = after(awaiting('abc'), ...others);
+  assert.deepEqual(waiting.awaited, ['a', 'b', 'c']);
+  assert.equal(after(waiting, promoted('b'), { op: 'remove', id: 'b' }).awaited, undefined);
+});
+
+test('a recovery ends the wait, and an await for another membership is refused', () => {
+  const before = awaiting('abc');
+  assert.equal(after(before, { op: 'recover', newGid: 'h', member: before.members[0] }).awaited, undefined);
+  for (const basis of [
+    { gid: 'other', expects: before.version },
+    { gid: 'g', expects: before.version - 1 },
+  ]) {
+    const refused = changedMembership(before, { op: 'await', ...basis }, before.version + 1);
+    assert.equal('code' in refused && refused.code, 'precondition-failed');
+  }
+});
