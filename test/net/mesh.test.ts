@@ -464,6 +464,24 @@ describe('the mesh', () => {
   });
 });
 
+test('a node that joins a cluster loses its link to a node that might be of another one', async (t) => {
+  for (const other of ['another', null]) {
+    const gid: Record<string, string | null> = { a: null, b: other };
+    const a = (await MeshNode.start('a', { gid: () => gid['a'] ?? null, isRecovered: () => true })).listen();
+    const b = (await MeshNode.start('b', { gid: () => gid['b'] ?? null })).listen();
+    t.after(() => Promise.all([a.stop(), b.stop()]));
+    for (const node of [a, b]) node.transport.setPeers([a.address, b.address]);
+    await until('they are linked', () => a.transport.isConnected('b') && b.transport.isConnected('a'));
+    Object.assign(gid, { a: 'one', b: 'another' });
+    const [from, to] = other === null ? [a, 'b'] : [b, 'a'];
+    from.transport.send(to, 'main', ask(1));
+    from.transport.flush();
+    const heard = () => a.heard.got.length + b.heard.got.length;
+    await until('the link is gone', () => heard() > 0 || !from.transport.isConnected(to));
+    assert.equal(heard(), 0);
+  }
+});
+
 test('a copy that connected before its id was a member is no longer heard once it is', async (t) => {
   const real = (await MeshNode.start('a')).listen();
   t.after(() => real.stop());
