@@ -94,7 +94,9 @@ export interface ClusterOptions {
   /** See GroupLimits. Default: false, so that tests can trim the log without a restart. */
   readonly awaitsRestore?: boolean;
   readonly isLost?: (sent: SentMessage) => boolean;
-  /** Nodes that must have caught up before the test begins. Default: all. */
+  /** Default: all. */
+  readonly started?: readonly NodeId[];
+  /** Nodes that must have caught up before the test begins. Default: all that are started. */
   readonly awaited?: readonly NodeId[];
   /** Restored into the store of the first node. */
   readonly backup?: Uint8Array;
@@ -159,6 +161,8 @@ export class VirtualCluster {
   /** Called for each message before it is delivered. */
   onSent: (sent: SentMessage) => void = () => {};
   isLost: (sent: SentMessage) => boolean;
+  /** Whether nodes of different clusters lose their link, as in the mesh. By default, finding such a peer is an error. */
+  allowsOtherClusters = false;
   readonly #ids: readonly NodeId[];
   readonly #options: ClusterOptions;
   readonly #random: Random;
@@ -200,7 +204,7 @@ export class VirtualCluster {
     const cluster = new VirtualCluster(options);
     if (options.wallMs !== undefined) await cluster.run(options.wallMs);
     if (options.backup !== undefined) await cluster.restore(options.backup);
-    for (const id of cluster.#ids) await cluster.startNode(id);
+    for (const id of options.started ?? cluster.#ids) await cluster.startNode(id);
     await cluster.until('all nodes have caught up and know the master', () => cluster.#isSettled());
     return cluster;
   }
@@ -267,11 +271,11 @@ export class VirtualCluster {
     return new SegmentStore(new CommitDisk(this.#disk(id)));
   }
 
-  /** Restores a backup into the store of the first node, which must not run. */
-  async restore(backup: Uint8Array): Promise<readonly RestoredGroup[]> {
-    const [self, ...others] = this.#ids.map((id) => ({ id, url: `http://${id}` }));
-    if (self === undefined) throw new Error('there is no node');
-    const store = this.storeOf(self.id);
+  /** Restores a backup into the store of a node that doesn't run, by default the first. It names all nodes as voters. */
+  async restore(backup: Uint8Array, id = this.#ids[0] ?? ''): Promise<readonly RestoredGroup[]> {
+    const self = { id, url: `http://${id}` };
+    const others = this.#ids.filter((each) => each !== id).map((each) => ({ id: each, url: `http://${each}` }));
+    const store = this.storeOf(id);
     try {
       const { identity: storeId } = await store.open();
       const newGid = () => randomId(this.#clock);
@@ -557,7 +561,22 @@ export class VirtualCluster {
     const pair = `${from.id} ${to}`;
     const at = Math.max(this.time.now + takes, this.#arrivals.get(pair) ?? 0) + bytes / bytesPerMs;
     this.#arrivals.set(pair, at);
-    this.time.at(at, () => this.#running.get(to)?.transport.deliver(from, transmitted, link));
+    this.time.at(at, () => {
+      if (this.#areSeparate(from.id, to)) this.disconnect(from.id, to);
+      else this.#running.get(to)?.transport.deliver(from, transmitted, link);
+    });
+  }
+
+  #areSeparate(...ids: readonly NodeId[]): boolean {
+    return this.allowsOtherClusters && new Set(ids.flatMap((id) => this.#running.get(id)?.node.gid ?? [])).size > 1;
+  }
+
+  disconnect(from: NodeId, peer: NodeId): void {
+    if (!this.allowsOtherClusters) throw new Error(`${peer} is taken for a member of another cluster`);
+    const [one, other] = [from, peer].map((id) => this.#running.get(id)?.transport);
+    if (one === undefined || other === undefined) return;
+    one.down(other.self);
+    other.down(one.self);
   }
 
   #link(one: ClusterTransport, other: ClusterTransport): void {
@@ -565,6 +584,7 @@ export class VirtualCluster {
     this.time.after(DELAY_MS, () => {
       if (this.#running.get(one.self.id)?.transport !== one || this.#running.get(other.self.id)?.transport !== other)
         return;
+      if (this.#areSeparate(one.self.id, other.self.id)) return;
       one.up(other, link);
       other.up(one, link);
     });
@@ -585,7 +605,7 @@ export class VirtualCluster {
   }
 
   #isSettled(): boolean {
-    const groups = (this.#options.awaited ?? this.#ids).map((id) => this.group(id));
+    const groups = (this.#options.awaited ?? this.#options.started ?? this.#ids).map((id) => this.group(id));
     const last = Math.max(...groups.map(({ log }) => log.lastChosen));
     return groups.every((group) => group.master.view().node !== null && group.log.applied === last);
   }
@@ -643,7 +663,7 @@ class ClusterTransport implements Transport {
   }
 
   disconnect(peer: NodeId): void {
-    throw new Error(`${peer} is taken for a member of another cluster`);
+    this.#cluster.disconnect(this.self.id, peer);
   }
 
   isConnected(peer: NodeId): boolean {
