@@ -193,7 +193,7 @@ export class EventsModel {
   #rewritten(name: string, version: number, instance: InstanceId): void {
     const machine = this.#machines.get(name) as Machine;
     this.counts.migrations++;
-    machine.state = scripts.migrate(machine.state);
+    machine.state = { ...scripts.migrate(machine.state), marks: new Set() };
     machine.version = version;
     machine.sums.push([instance, scripts.sumOf(machine.state)]);
   }

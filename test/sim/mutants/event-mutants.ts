@@ -141,6 +141,12 @@ const IN_DEPLOYS: readonly Mutant[] = [
     'honest-outcome',
     'deploys',
   ),
+  mutant(
+    'a field that migrate has left out gets no initial value',
+    { 'left-out-fields-are-not-declared': instead('next.fields') },
+    'honest-outcome',
+    'deploys',
+  ),
   scripted(
     'only the master fires timers, even if it lacks their code',
     { 'timers-follow-their-code': instead('return false;') },

@@ -90,8 +90,8 @@ export function resultOf(state: ScriptState, { n }: Script, version: number): ob
   return { runs: state.runs, version, sum: n % 3 === 0 ? sumOf(state) : 0 };
 }
 
-/** Running it twice, or only in part, gives another state. */
-export function migrate(state: ScriptState): ScriptState {
+/** Running it twice, or only in part, gives another state. It leaves out `marks`, which the next command must get from `initial`. */
+export function migrate({ marks: _, ...state }: ScriptState): ScriptState {
   for (const item of state.items.values()) item.count = 2 * item.count + 1;
   fill(state, 'migrated', MIGRATED_ROWS);
   return { ...state, spare: new Map(state.items) };
