@@ -207,7 +207,8 @@ export class Site {
   /** Starts the first server of a new cluster and then the others, and waits until all vote. */
   async startFrom(first: string): Promise<void> {
     this.operator.start(first);
-    await this.untilReady(first);
+    // A restored server isn't ready until another one has joined.
+    await this.operator.insist(`${first} GET /../livez`);
     for (const id of this.operator.shuffled(this.ids)) {
       this.operator.start(id);
       await this.operator.wait(this.operator.pick([0, 3000]));
