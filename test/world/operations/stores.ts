@@ -1,7 +1,7 @@
 // Reads and changes the stores on the simulated disks, as the offline commands do.
 import { randomBytes } from 'node:crypto';
 import { holesIn } from '../../../src/engine/group/kept-log/gaps.js';
-import { type InstanceRange, type LogStore, WHOLE_STORE } from '../../../src/engine/log-store.js';
+import { type InstanceRange, type LogRecord, type LogStore, WHOLE_STORE } from '../../../src/engine/log-store.js';
 import {
   copyGroup,
   type Gathered,
@@ -31,6 +31,9 @@ export interface StoredLog {
   readonly absent: number[];
 }
 
+/** Records by the id of their group. */
+export type StoredValues = ReadonlyMap<string, readonly LogRecord[]>;
+
 const storeOn = (disk: LossyDisk, node: string): Promise<LogStore> =>
   createStore('embedded:simulated', { node, allowUnsafe: true, disk });
 
@@ -45,6 +48,29 @@ export async function readStore(operator: Operator, id: string): Promise<Readonl
     const { detached = [], firstKept, last, variables } = await store.load(group, Number.MAX_SAFE_INTEGER);
     for (const range of [...detached, { first: firstKept, end: (last?.instance ?? -1) + 1 }])
       await readRange(store, group, range, holesIn(variables), log);
+  }
+  await store.close();
+  return logs;
+}
+
+/** Returns the records of each group from the given instance on, including votes, or else only its last one. */
+export async function readRecordsFrom(
+  operator: Operator,
+  id: string,
+  firsts: ReadonlyMap<string, number>,
+): Promise<StoredValues> {
+  const store = await storeOn(operator.diskOf(id), id);
+  const logs = new Map<string, readonly LogRecord[]>();
+  await store.inspect();
+  for (const group of await store.groups()) {
+    const last = (await store.load(group, Number.MAX_SAFE_INTEGER)).last?.instance ?? -1;
+    const records: LogRecord[] = [];
+    for (let next = firsts.get(group) ?? last; next <= last; ) {
+      const read = await store.read(group, next, last + 1 - next, READ_BYTES);
+      records.push(...read);
+      next += Math.max(1, read.length);
+    }
+    logs.set(group, records);
   }
   await store.close();
   return logs;
