@@ -60,6 +60,8 @@ test('values keep their ids on every member through two restores, and refused on
     third.kill(id);
     await third.startNode(id);
   }
+  // The last entry is only a vote on the disk of c, so a peer must confirm it.
+  await third.run(100);
   for (const id of ['a', 'b']) third.kill(id);
   assert.deepEqual(await followed(third, 'c', 0), expected);
   assert.ok([second, third].every(({ events }) => events.every(({ name }) => name !== 'values-lost')));
