@@ -42,3 +42,14 @@ test("a node that is down doesn't hide why the others refuse a write", async () 
     assert.ok(attempts > 1);
   }
 });
+
+test('the outcome stays committed although later attempts get no answer', async () => {
+  const line = { code: 'proposal-timeout', status: 504, detail: 'applied', outcome: 'committed', retryable: true };
+  let attempts = 0;
+  const fetch = async () => {
+    if (++attempts > 1) throw new TypeError('fetch failed');
+    return Response.json(line);
+  };
+  const proposing = new Paxmesh({ urls, fetch, timeoutMs: 500 }).machine('seats').propose({});
+  await assert.rejects(proposing, { code: 'proposal-timeout', outcome: 'committed', message: 'applied' });
+});
