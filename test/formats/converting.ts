@@ -72,7 +72,7 @@ export async function convertAsPrinted(cluster: ProcessCluster, storeFor: (old: 
     `${await printedCommand(cluster, a)} --members ${a.settings['PAXMESH_MEMBERS']}`,
   );
   assert.equal(status, 0, stderr);
-  await startConverted(cluster, a, storeFor);
+  await startConverted(cluster, a, storeFor, stdout);
   return stdout;
 }
 
@@ -80,16 +80,18 @@ export async function convertAsPrinted(cluster: ProcessCluster, storeFor: (old: 
 export const inFiles = (store: string) => `${store}-converted`;
 export const inRedis = (url: string) => `${url}?name=main-converted`;
 
-/** Starts the node with the converted store, and the others with empty ones, until all of them vote in every group. */
+/** Starts the node with the converted store, and the others with empty ones, until all vote in every group that `output` doesn't leave to the operator. */
 export async function startConverted(
   cluster: ProcessCluster,
   first: NodeProcess,
   storeFor: (old: string) => string,
+  output = '',
 ): Promise<void> {
   for (const node of cluster.nodes) useStore(node, storeFor(storeOf(node)));
   await startNodes(cluster);
   const get = async (path: string) => Object((await send(first.url, { line: `GET /v1/${path}` })).answer);
   for (const { group } of (await get('groups')).groups) {
+    if (output.includes(`move ${group} back`)) continue;
     await eventually(`all nodes vote in ${group}`, async () => {
       const { members } = await get(`groups/${group}/members`);
       return members.filter(({ role }: { role: string }) => role === 'voter').length === cluster.nodes.length;

@@ -35,13 +35,14 @@ const YEAR_MS = 365 * 86_400_000;
 
 /** Pays orders through the nodes in `targets`, without retries. Each sets a timer, so some are always pending. */
 class Buyer {
-  readonly paid: string[] = [];
+  readonly paid: string[];
   targets: readonly NodeProcess[];
   #isStopped = false;
   #last: Promise<unknown> = Promise.resolve();
   readonly #running: Promise<void>;
 
-  constructor(targets: readonly NodeProcess[]) {
+  constructor(targets: readonly NodeProcess[], paid: string[] = []) {
+    this.paid = paid;
     this.targets = targets;
     this.#running = this.#run();
     this.#running.catch(() => undefined);
@@ -151,7 +152,7 @@ test('a pool is converted with the command that its process prints', async (t) =
   run(first, CLI);
   let printed: RegExpExecArray | null = null;
   await eventually('the process prints the command', () => {
-    printed = /paxmesh convert .*--store '([^']+)'/.exec(first.log + first.stderr);
+    printed = /paxmesh convert --node [^"]*--store '([^']+)'/.exec(first.log + first.stderr);
     return printed !== null;
   });
   await first.kill();
@@ -165,25 +166,26 @@ test('a pool is converted with the command that its process prints', async (t) =
 test('a rolling upgrade from the previous release fails no command, and an empty node skips the old commands', async (t) => {
   const cluster = await startOld(t);
   const [a, b, c] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess];
-  const buyer = new Buyer(cluster.nodes);
+  await command(a, { type: 'pay', id: 'order-0', remindInMs: 1500 });
+  await Promise.all(cluster.nodes.map((node) => node.stop()));
+  for (const node of cluster.nodes) run(node, PREVIOUS, { PAXMESH_VERSION_PAUSE_MS: '0' });
+  await cluster.untilReady();
+  await untilConverted(a);
+  const buyer = new Buyer(cluster.nodes, ['order-0']);
   t.after(() => buyer.stop());
-  const restart = async (node: NodeProcess, build: string, settings = {}): Promise<void> => {
+  const restart = async (node: NodeProcess, build: string): Promise<void> => {
     await buyer.use(cluster.others(node));
     await node.stop();
-    run(node, build, settings);
+    run(node, build);
     await cluster.untilReady();
     await buyer.use(cluster.nodes);
   };
-  for (const node of cluster.nodes) await restart(node, PREVIOUS);
-  await untilConverted(a);
-  await restart(a, CLI);
-  await restart(b, CLI);
+  for (const node of [a, b]) await restart(node, CLI);
   await call(a, 'POST /v1/groups/main/master/transfer', { to: 'b' });
   await call(a, 'POST /v1/groups/main/checkpoints', {});
   await restart(a, PREVIOUS);
   assert.equal(await protocolAt(a), 2);
-  for (const node of [a, c]) await restart(node, CLI, { PAXMESH_VERSION_PAUSE_MS: '0' });
-  await restart(b, CLI, { PAXMESH_VERSION_PAUSE_MS: '0' });
+  for (const node of [a, c]) await restart(node, CLI);
   await eventually('the cluster has switched', async () => (await protocolAt(a)) === 3);
   await buyer.verify(c);
   assertNoDifference(cluster);
