@@ -80,6 +80,17 @@ test('of two servers that have restored the same backup, only the one that the t
   await assertWaits(loser);
 });
 
+test('a node that is getting the checkpoint of one restored server does not join the other', async () => {
+  const { assertServes, cluster } = await restored();
+  await cluster.startNode('c');
+  const { main } = cluster.node('c');
+  await cluster.until('c fetches a checkpoint', () => main.components.checkpoints.receiving !== null);
+  main.engineMessage({ id: 'b', store: 'B' }, { type: 'recovery', gid: 'other', instance: 1 }, cluster.time.now);
+  assert.equal(main.gid, null);
+  await cluster.run(3000);
+  await assertServes('c');
+});
+
 test('overdue timers and consumers wait for a majority of the named voters', async () => {
   const { assertServes, cluster, rings, start } = await restored();
   const lends = (ids: string, group: string) => [...ids].some((id) => isLending(cluster.group(id, group), id));
