@@ -12,6 +12,7 @@ import { systemClock } from '../../../src/engine/system-clock.js';
 import { FEATURES } from '../../../src/features/index.js';
 import { MASTER, packBatch, SETTINGS } from '../../../src/state/format/batch.js';
 import type { Command } from '../../../src/state/format/command.js';
+import { PROTOCOLS } from '../../../src/state/format/protocol.js';
 import { ReplicatedState } from '../../../src/state/replicated-state.js';
 import type { Applied, StateMachine } from '../../../src/state/state-machine.js';
 import { TableState } from '../../../src/state/table-state.js';
@@ -58,6 +59,7 @@ async function groupOf(journal: StateMachine, disk = new SimDisk('s')) {
   const { replicated, logCache, applier } = components;
   await store.open();
   group.flushesAtOnce = true;
+  components.tracker.storedProtocol = PROTOCOLS.oldest;
   // The test adds the entries itself, so the replica has to follow the log.
   components.loop.replica = Object.defineProperty(new ReplicaHarness().replica, 'open', {
     get: () => logCache.lastChosen + 1,

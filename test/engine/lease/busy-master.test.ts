@@ -8,8 +8,8 @@ const LEASE_MS = 2000;
 const MINUTE_MS = 60_000;
 const GROUPS = ['main', 'h', 'i', 'j', 'k', 'l'];
 
-/** A cluster whose test says how often each node is late. The nodes in `earlier` run a release that doesn't measure that. */
-async function start(groups: readonly string[] = ['main'], earlier: readonly NodeId[] = []) {
+/** A cluster whose test says how often each node is late. */
+async function start(groups: readonly string[] = ['main']) {
   const load = { shareOf: (_id: NodeId): number | null => 0 };
   const meter = (id: NodeId): EventLoopMeter => ({
     longestMs: 0,
@@ -17,8 +17,7 @@ async function start(groups: readonly string[] = ['main'], earlier: readonly Nod
       return { lateShare: load.shareOf(id), isBusy: false, isEmbedded: true };
     },
   });
-  const eventLoop = (id: NodeId) => (earlier.includes(id) ? null : meter(id));
-  const cluster = await VirtualCluster.start({ leaseMs: LEASE_MS, groups, eventLoop });
+  const cluster = await VirtualCluster.start({ leaseMs: LEASE_MS, groups, eventLoop: meter });
   const views = () => groups.map((group) => cluster.node('a').group(group)?.master.view());
   const counts = () => cluster.ids.map((id) => views().filter((view) => view?.node === id).length);
   const even = groups.length > 1 ? '2,2,2' : '0,0,1';
@@ -115,10 +114,4 @@ test('a load that follows the lease moves it more and more rarely', async () => 
   assert.ok((await tenuresIn(1)) > 1);
   await tenuresIn(15);
   assert.ok((await tenuresIn(10)) <= 4);
-});
-
-test('no lease moves while a voter runs a release that would hand it back', async () => {
-  const { setShares, mustRest } = await start(GROUPS, ['c']);
-  setShares({ a: 0.9 });
-  await mustRest();
 });
