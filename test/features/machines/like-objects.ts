@@ -89,6 +89,7 @@ function program(state: Any, seed: number): unknown {
       () => item().count++,
       () => item().list.push(pick(KEYS)),
       () => item().list.shift(),
+      () => Object.assign(item().list, { [pick(['ada', 4915112345678])]: pick(KEYS) }),
       () => Object.is(item(), item()),
     ],
     ...[() => Object.assign(item(), { list: item().list }), () => Object.assign(item(), { text: `${item().text}!` })],
