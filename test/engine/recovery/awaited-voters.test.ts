@@ -84,7 +84,7 @@ test('a node that is getting the checkpoint of one restored server does not join
   const { assertServes, cluster } = await restored();
   await cluster.startNode('c');
   const { main } = cluster.node('c');
-  await cluster.until('c fetches a checkpoint', () => main.components.checkpoints.receiving !== null);
+  await cluster.until('c fetches a checkpoint', () => main.checkpoints.receiving !== null);
   main.engineMessage({ id: 'b', store: 'B' }, { type: 'recovery', gid: 'other', instance: 1 }, cluster.time.now);
   assert.equal(main.gid, null);
   await cluster.run(3000);
