@@ -464,6 +464,21 @@ describe('the mesh', () => {
   });
 });
 
+test('an empty node only links to one of two clusters at a time', async (t) => {
+  const [a, b, c] = await Promise.all(
+    ['a', 'b', 'c'].map(async (id) => (await MeshNode.start(id, { gid: () => (id === 'c' ? null : id) })).listen()),
+  );
+  assert.ok(a && b && c);
+  t.after(() => Promise.all([b.stop(), c.stop()]));
+  for (const node of [a, c]) node.transport.setPeers([a.address, c.address]);
+  await until('c is linked to a', () => c.transport.isConnected('a'));
+  b.transport.setPeers([b.address, c.address]);
+  await until('b is told why', () => JSON.stringify(b.events).includes('is joining a, which has another cluster'));
+  assert.equal(c.transport.isConnected('b'), false);
+  await a.stop();
+  await until('c is linked to b', () => c.transport.isConnected('b'));
+});
+
 test('a node that joins a cluster loses its link to a node that might be of another one', async (t) => {
   for (const other of ['another', null]) {
     const gid: Record<string, string | null> = { a: null, b: other };
