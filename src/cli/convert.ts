@@ -75,7 +75,9 @@ To convert a backup, use paxmesh restore.`,
     if (target.store === 'memory:') throw new UsageError('--store memory: would be gone when this command ends');
     const overlapping = from.find((source) => overlaps(source, target));
     if (overlapping !== undefined)
-      throw new UsageError(`--store must be apart from ${overlapping.name}, which is kept now and deleted later`);
+      throw new UsageError(
+        `--store must be apart from ${overlapping.name}, which you keep until you have checked the result`,
+      );
     const members = readMembers(values['members'] as string | undefined);
     if (members.length > 0 && !members.some(({ id }) => id === target.node))
       throw new UsageError(`--members must include ${target.node}`);

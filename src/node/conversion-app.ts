@@ -6,6 +6,7 @@ import { loadMachines } from './load-machines.js';
 import { heapMegabytesFor, processMemory } from './process-memory.js';
 
 const MEGABYTE = 1024 * 1024;
+const LIMIT_MS = 60_000;
 
 /** Throws ConfigError. */
 export async function conversionApp(
@@ -24,6 +25,7 @@ export async function conversionApp(
   return {
     definitions: machines?.definitions ?? [],
     lowLevel: (group) => machines?.(group) ?? [],
+    limitMs: LIMIT_MS,
     allowChangedReplay: settings.allowChangedReplay,
     stateBytesMax,
     tooLarge,

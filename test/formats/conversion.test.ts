@@ -27,7 +27,11 @@ import { scratchDirectory } from '../scratch.js';
 import { SAMPLES } from './builds.js';
 import { machinesOf, unpackFiles } from './samples.js';
 
-const app = await conversionApp({ machines: machinesOf('unnumbered'), allowChangedReplay: [], stateBytesMax: null });
+const app = await conversionApp({
+  machines: machinesOf('unnumbered'),
+  allowChangedReplay: ['alarms'],
+  stateBytesMax: null,
+});
 
 /** Returns the tables of `main` in a sample's backup. */
 async function tablesOf(sample: string): Promise<TableState> {

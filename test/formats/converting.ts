@@ -8,7 +8,7 @@ import { shellWord } from '../../src/base/shell-word.js';
 import { type ClusterOptions, ProcessCluster } from '../cluster/cluster.js';
 import { CLI, cleanEnvironment, eventually, type NodeProcess } from '../cluster/node-process.js';
 import { type Answers, assertReads, assertWrites, send } from './answers.js';
-import { SAMPLE_ENV, startNodes } from './sample-nodes.js';
+import { CONVERT_ENV, SAMPLE_ENV, startNodes } from './sample-nodes.js';
 import { machinesOf } from './samples.js';
 
 export interface Ended {
@@ -24,7 +24,7 @@ export function shell(line: string, nodeOptions: readonly string[] = [], env = {
     execFile(
       'sh',
       ['-c', line.replace('paxmesh', () => program)],
-      { env: cleanEnvironment(env) },
+      { env: cleanEnvironment({ ...CONVERT_ENV, ...env }) },
       (error, stdout, stderr) => {
         resolve({ status: error?.signal ?? error?.code ?? 0, stdout, stderr });
       },

@@ -42,6 +42,7 @@ async function converted(old: AnyMachine, log: readonly Logged[] = [{}], app: Pa
   const { lowLevel = () => [] } = app;
   const conversion = new MachineConversion({
     ...{ definitions: [old], lowLevel, allowChangedReplay: [], stateBytesMax: Infinity, tooLarge: String },
+    limitMs: 60_000,
     ...app,
   });
   const oldLog = { members: NO_MEMBERS, records: records(), last: values.length - 1, variables: new Map() };
@@ -207,6 +208,12 @@ test('a state that rows can hold keeps its version, so that the deploy can still
   assert.equal(replicated.usedVersions.get('shop'), 1);
 });
 
+test('a migrate that keeps what rows cannot hold is told so', async () => {
+  const from = shopOf((state) => Object.assign(state, { gift: new Voucher() }));
+  const shop = shopOf(() => {}, { version: 2, upgrade: { from, migrate: (state: State) => state } });
+  await assert.rejects(converted(shop), /Voucher.*; the migrate of version 2 must replace that/);
+});
+
 test('a migrate that throws is named', async () => {
   const from = shopOf((state) => Object.assign(state, { gift: new Voucher() }));
   const shop = shopOf(() => {}, { version: 2, upgrade: { from, migrate: () => assert.fail('a bug') } });
@@ -223,6 +230,7 @@ test('an idempotency key keeps its first outcome, and a command that threw keeps
   const { replicated, read } = await converted(
     shopOf(() => {}, { apply }),
     log,
+    { allowChangedReplay: ['shop'] },
   );
   assert.equal(
     read(({ count }) => count),
@@ -234,6 +242,21 @@ test('an idempotency key keeps its first outcome, and a command that threw keeps
   assert.deepEqual([Object(rejects).reason, Object(rejects).details], ['sold out', { details: { left: 0 } }]);
   assert.deepEqual(large, { applied: true, result: null, isResultKept: false });
   assert.equal(replicated.metadata.failures.get('shop')?.count, 1);
+});
+
+test('an exception that no record confirms is refused, because it could undo an acknowledged command', async () => {
+  const shop = shopOf(() => assert.fail('DATABASE_URL is not set'));
+  await assert.rejects(converted(shop), /shop throws at instance 0 \(DATABASE_URL is not set\).*REPLAY=shop$/);
+});
+
+test('a command or a migrate that never returns is named', async () => {
+  const forever = (): never => {
+    for (;;);
+  };
+  await assert.rejects(converted(shopOf(forever), [{}], { limitMs: 10 }), /shop at instance 0 takes more than/);
+  const from = shopOf((state) => Object.assign(state, { kept: new WeakMap() }));
+  const next = shopOf(() => {}, { version: 2, upgrade: { from, migrate: forever } });
+  await assert.rejects(converted(next, [{}], { limitMs: 200 }), /of machine shop .*takes more than 0.2 seconds/);
 });
 
 test('events that were still waiting are appended once, in order, and timers stay', async () => {
@@ -275,7 +298,7 @@ test('a machine that has commands in the log needs its code', async () => {
       shopOf(() => {}),
       log,
     ),
-    /the log has commands of machine ledger; add --machines FILE/,
+    /the log has commands of machine ledger; pass --machines FILE/,
   );
 });
 

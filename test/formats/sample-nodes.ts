@@ -15,6 +15,9 @@ export const SAMPLE_ENV = {
   PAXMESH_CLUSTER_SECRET: 'the-secret-of-all-samples',
 };
 
+/** This machine has a command that throws, and the samples are from after a crash, so no record confirms that. */
+export const CONVERT_ENV = { PAXMESH_ALLOW_CHANGED_REPLAY: 'alarms' };
+
 const UNREADABLE = /^.*"note":"[^"]*(?:damage|differs|diverged|halted|-lost|state-replaced).*$/gm;
 
 /** At this time, every timer of a sample is due, and everything with a time to live has expired. */
@@ -31,7 +34,7 @@ export function clockAt(wallMs: number): readonly string[] {
 
 /** Runs Node.js with these arguments, such as a build and its command, and returns the output. */
 export async function runProgram(...args: readonly string[]): Promise<string> {
-  const env = cleanEnvironment({ PAXMESH_TOKEN: ADMIN_TOKEN });
+  const env = cleanEnvironment({ ...CONVERT_ENV, PAXMESH_TOKEN: ADMIN_TOKEN });
   return (await promisify(execFile)(process.execPath, args, { env })).stdout;
 }
 

@@ -1,7 +1,7 @@
 // Converts what commit 0928266f has stored in files and in backups.
 // only in test:all
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import type { ProcessCluster } from '../cluster/cluster.js';
@@ -64,6 +64,16 @@ describe('the format before protocol 1', { concurrency: 2 }, () => {
     await assertConverted(cluster, answers);
   });
 
+  test('a conversion fails if the code of the app ends its process', async (t) => {
+    const cluster = await stopped(t, 'plain');
+    const [old, file] = [storeOf(cluster.node('a')), join(cluster.directory, 'exits.mjs')];
+    writeFileSync(file, 'process.exit(0);');
+    const { status, stderr } = await shell(
+      `paxmesh convert --node a --machines ${file} --from ${old} --store ${old}-new`,
+    );
+    assert.deepEqual([status, /has called process.exit/.test(stderr)], [1, true]);
+  });
+
   test('a conversion names the mistake in its options', async (t) => {
     const cluster = await stopped(t, 'plain');
     const old = storeOf(cluster.node('a'));
@@ -106,7 +116,7 @@ describe('the format before protocol 1', { concurrency: 2 }, () => {
     const [a, c] = ['a', 'c'].map((id) => storeOf(cluster.node(id)));
     assert.match(
       (await shell(`paxmesh convert --node a --from ${a} --from ${c} --store ${a}-new`)).stderr,
-      /group main: the log has commands of machine \w+; add --machines FILE/,
+      /group main: the log has commands of machine \w+; pass --machines FILE/,
     );
     assert.match((await convert(cluster, 'a', 'c')).stdout, /from the store of c/);
     assert.match((await convert(cluster, 'a', 'c')).stderr, /--store already has a finished conversion/);

@@ -103,11 +103,7 @@ export class MachineConversion {
 
   #converted(replay: Replay): ConvertedGroup {
     const { replicated, state } = replay;
-    const edited = [...replay.changed].filter((name) => !this.#app.allowChangedReplay.includes(name));
-    if (edited.length > 0)
-      throw new NotConvertible(
-        `replaying the log gives machine ${edited.join(' or ')} other outcomes or another state than it had; convert with the former rules and initial, and edit them afterwards; if the code is unchanged, it is not deterministic, so set PAXMESH_ALLOW_CHANGED_REPLAY=${edited.join(',')}`,
-      );
+    this.#mustBeTheSamePast(replay);
     this.#stateBytes += replicated.stateBytes;
     const moment = { timeMs: replicated.timeMs, wallMs: replicated.metadata.marks.end.latestMs };
     const values = new NewValues(replicated.membership.membership.gid, moment);
@@ -129,12 +125,31 @@ export class MachineConversion {
     });
   }
 
+  /** An exception can come from this process, such as from a missing variable, and would undo a command that had succeeded. */
+  #mustBeTheSamePast({ changed, thrown, replayed }: Replay): void {
+    const isChecked = (name: string): boolean => !this.#app.allowChangedReplay.includes(name);
+    const edited = [...changed].filter(isChecked);
+    const [name, exception] = [...thrown].find(([each]) => replayed.has(each) && isChecked(each)) ?? [];
+    if (edited.length > 0) {
+      const cause = name === undefined ? '' : `, and ${name} ${exception}`;
+      throw new NotConvertible(
+        `replaying the log gives machine ${edited.join(' or ')} other outcomes or another state than it had${cause}; convert with the former rules and initial, and edit them afterwards; if the code is unchanged, it is not deterministic, so set PAXMESH_ALLOW_CHANGED_REPLAY=${edited.join(',')}`,
+      );
+    }
+    if (name !== undefined)
+      throw new NotConvertible(
+        `machine ${name} ${exception}, and the stores don't show whether it did so in the cluster; if it didn't, give this command the same code and environment; if it did, set PAXMESH_ALLOW_CHANGED_REPLAY=${name}`,
+      );
+  }
+
   /** Adds the values of a machine to `rows`. Returns null if it has no state, because all its commands were refused before they ran. */
-  #machine(machine: ObjectMachine, { state }: Replay, values: NewValues, rows: Uint8Array[]): ConvertedMachine | null {
+  #machine(machine: ObjectMachine, replay: Replay, values: NewValues, rows: Uint8Array[]): ConvertedMachine | null {
     const { name } = machine;
+    const { state } = replay;
+    const migrate = (): void => replay.limited(`migrate of machine ${name}`, () => machine.migrate());
     const { catalog } = state.apps as Machines;
     const [rowsBefore, bytesBefore] = [rows.length, this.#stateBytes];
-    for (let migratedBecause: string | null = null; ; machine.migrate()) {
+    for (let migratedBecause: string | null = null; ; migrate()) {
       const { contents } = machine;
       if (contents === null) return null;
       const { version, timers } = contents;
@@ -149,10 +164,12 @@ export class MachineConversion {
         return { name, version, rows: objects.count, timers: timers.length, migratedBecause };
       } catch (error) {
         if (!(error instanceof WrongReturn)) throw error;
+        const advice =
+          migratedBecause === null
+            ? `pass --machines FILE with a version ${version + 1} whose upgrade.migrate replaces that`
+            : `the migrate of version ${version} must replace that`;
         if (!machine.canMigrate)
-          throw new NotConvertible(
-            `rows can't hold machine ${name}, because ${error.message}; pass --machines FILE with a version ${version + 1} whose upgrade.migrate replaces that`,
-          );
+          throw new NotConvertible(`rows can't hold machine ${name}, because ${error.message}; ${advice}`);
         migratedBecause ??= error.message;
         [rows.length, this.#stateBytes] = [rowsBefore, bytesBefore];
       }

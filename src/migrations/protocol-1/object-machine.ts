@@ -48,7 +48,7 @@ export interface ReplayedGroup {
 }
 
 export function needsCode(machine: string): string {
-  return `the log has commands of machine ${machine}; add --machines FILE, with a module that exports it as it was`;
+  return `the log has commands of machine ${machine}; pass --machines FILE, with a module that exports this machine as it was`;
 }
 
 export class ObjectMachine implements StateMachine {

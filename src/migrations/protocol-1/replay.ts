@@ -2,13 +2,15 @@
 // commands. Edited rules would rewrite the past, so the replay is compared with what the old build has left of its own run.
 import type { AnyMachine } from '../../../packages/client/src/define-machine.js';
 import { ByteWriter } from '../../base/bytes.js';
-import type { InstanceId } from '../../core/ids.js';
+import { messageOf } from '../../base/message-of.js';
+import type { InstanceId, Millis } from '../../core/ids.js';
 import type { Membership } from '../../core/membership.js';
 import { RunRecords } from '../../engine/group/guards/run-records.js';
 import type { Checkpoint } from '../../engine/group/storage/checkpoint.js';
 import type { LogRecord } from '../../engine/log-store.js';
 import { NO_MEMBERS } from '../../engine/offline/recover-group.js';
 import { FEATURES } from '../../features/index.js';
+import { interrupter } from '../../features/machines/time-limit.js';
 import type { Command } from '../../state/format/command.js';
 import { type ExecutionResult, KIND } from '../../state/format/execution-result.js';
 import type { CommandOutcome } from '../../state/outcome.js';
@@ -54,6 +56,8 @@ export interface OldApp {
   readonly definitions: readonly AnyMachine[];
   /** Creates the low-level machines of a group. They're replayed too, because an idempotency key counts for all machines. */
   readonly lowLevel: (group: string) => readonly StateMachine[];
+  /** How long the app's code can take for one instance, or for a `migrate`. Protocol 1 had no limit, so this only ends a hang. */
+  readonly limitMs: Millis;
 }
 
 export class Replay {
@@ -64,11 +68,14 @@ export class Replay {
   readonly replayed = new Set<string>();
   /** The machines whose rules have contradicted the earlier run. */
   readonly changed = new Set<string>();
+  /** Describes the first exception of each machine, unless a later record has shown that the earlier run had it, too. */
+  readonly thrown = new Map<string, string>();
   /** A JSON text with the ExecutionResult of each replayed command of `machines`, in order. A long log has millions of them. */
   readonly results = new ByteWriter();
   /** The checksum of the snapshot's tables without the outbox. */
   checksum = 0;
   readonly #records: RunRecords;
+  readonly #limitMs: Millis;
   #commands: readonly Command[] = [];
 
   private constructor({ name, snapshot, log }: OldGroup, app: OldApp) {
@@ -94,7 +101,11 @@ export class Replay {
       features: this.state,
       isAsked: () => false,
       answered: (machine, outcome) => this.#records.answered(machine, outcome),
+      commandFailed: ({ machine }, { instance }, error) => {
+        if (!this.thrown.has(machine)) this.thrown.set(machine, `throws at instance ${instance} (${messageOf(error)})`);
+      },
     });
+    this.#limitMs = app.limitMs;
     this.#records = new RunRecords(this.replicated);
   }
 
@@ -110,6 +121,12 @@ export class Replay {
   /** The machines whose state is still in objects. */
   get unconverted(): readonly ObjectMachine[] {
     return this.machines.filter(({ name }) => this.replicated.metadata.versions.has(name));
+  }
+
+  /** Runs code of the app. Throws Halt if it doesn't end. */
+  limited(what: string, run: () => void): void {
+    if (!interrupter(run, this.#limitMs))
+      throw new Halt(`${what} takes more than ${this.#limitMs / 1000} seconds; look for an endless loop`);
   }
 
   async #restore({ instance, chunks }: OldSnapshot): Promise<void> {
@@ -131,7 +148,13 @@ export class Replay {
       const value = replicated.read(record.value.bytes);
       this.#commands = value.commands;
       evidence.inspect(record.instance, value);
-      const outcomes = replicated.apply(record.instance, value);
+      let outcomes: readonly CommandOutcome[] = [];
+      const apply = (): void => {
+        outcomes = replicated.apply(record.instance, value);
+      };
+      const running = new Set(value.commands.flatMap((each) => (isReplayed(each, names) ? each.machine : [])));
+      if (running.size === 0) apply();
+      else this.limited(`a command of machine ${[...running].join(' or ')} at instance ${record.instance}`, apply);
       for (const [index, command] of value.commands.entries()) {
         if (!isReplayed(command, names)) continue;
         this.replayed.add(command.machine);
@@ -139,8 +162,10 @@ export class Replay {
       }
       if (value.protocol > 1) this.#forgetConverted();
       const compared = this.#records.compare(record, gid);
-      if (compared !== null) evidence.confirmed();
-      for (const name of compared?.changed ?? []) this.changed.add(name);
+      if (compared === null) continue;
+      evidence.confirmed();
+      for (const name of compared.changed) this.changed.add(name);
+      for (const name of this.thrown.keys()) if (!this.changed.has(name)) this.thrown.delete(name);
     }
     for (const name of evidence.changed(isOnlyOfProtocol1))
       if (replicated.metadata.versions.has(name)) this.changed.add(name);
