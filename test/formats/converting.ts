@@ -65,14 +65,21 @@ export async function printedCommand(cluster: ProcessCluster, node: NodeProcess)
   );
 }
 
+/** The voters of the groups that aren't on all nodes. */
+type Placed = Readonly<Record<string, readonly string[]>>;
+
 /** Runs the command that node a prints, and starts the new cluster. Returns the command's output. */
-export async function convertAsPrinted(cluster: ProcessCluster, storeFor: (old: string) => string): Promise<string> {
+export async function convertAsPrinted(
+  cluster: ProcessCluster,
+  storeFor: (old: string) => string,
+  placed?: Placed,
+): Promise<string> {
   const a = cluster.node('a');
   const { status, stdout, stderr } = await shell(
     `${await printedCommand(cluster, a)} --members ${a.settings['PAXMESH_MEMBERS']}`,
   );
   assert.equal(status, 0, stderr);
-  await startConverted(cluster, a, storeFor, stdout);
+  await startConverted(cluster, a, storeFor, placed);
   return stdout;
 }
 
@@ -80,21 +87,21 @@ export async function convertAsPrinted(cluster: ProcessCluster, storeFor: (old: 
 export const inFiles = (store: string) => `${store}-converted`;
 export const inRedis = (url: string) => `${url}?name=main-converted`;
 
-/** Starts the node with the converted store, and the others with empty ones, until all vote in every group that `output` doesn't leave to the operator. */
+/** Starts the node with the converted store, and the others with empty ones, until each group has its voters. */
 export async function startConverted(
   cluster: ProcessCluster,
   first: NodeProcess,
   storeFor: (old: string) => string,
-  output = '',
+  placed: Placed = {},
 ): Promise<void> {
   for (const node of cluster.nodes) useStore(node, storeFor(storeOf(node)));
   await startNodes(cluster);
   const get = async (path: string) => Object((await send(first.url, { line: `GET /v1/${path}` })).answer);
   for (const { group } of (await get('groups')).groups) {
-    if (output.includes(`move ${group} back`)) continue;
-    await eventually(`all nodes vote in ${group}`, async () => {
-      const { members } = await get(`groups/${group}/members`);
-      return members.filter(({ role }: { role: string }) => role === 'voter').length === cluster.nodes.length;
+    const expected = String(placed[group] ?? cluster.nodes.map(({ id }) => id));
+    await eventually(`${expected} vote in ${group}`, async () => {
+      const members: readonly { id: string; role: string }[] = (await get(`groups/${group}/members`)).members ?? [];
+      return String(members.flatMap(({ id, role }) => (role === 'voter' ? id : [])).sort()) === expected;
     });
   }
 }

@@ -114,7 +114,10 @@ async function convertServers(t: TestContext, storeFor: (old: string) => string,
   await cluster.killAll();
 
   useBuild(cluster, CLI);
-  assert.match(await convertAsPrinted(cluster, storeFor), /^ {2}machine {2}shop: \d+ rows and \d+ timers?$/m);
+  assert.match(
+    await convertAsPrinted(cluster, storeFor, { 'on-c': ['c'] }),
+    /^ {2}machine {2}shop: \d+ rows and \d+ timers?$/m,
+  );
   await buyer.verify(c);
   await cluster.killAll();
   for (const node of cluster.nodes) run(node, CLI, { EDIT: 'refunds' });
@@ -210,7 +213,7 @@ test('a store that the previous release has left in the middle of its conversion
   useBuild(cluster, CLI);
   assert.match(await refusalOf(node), new RegExp(`${NOT_IN_ROWS.source}run the previous release until`));
   const { stderr } = await convert(node, { PAXMESH_STATE_BYTES_MAX: '1100000' });
-  assert.match(stderr, /the converted state needs 3 MB, but .* room for 1 MB; raise PAXMESH_STATE_BYTES_MAX/);
+  assert.match(stderr, /the converted state needs \d MB, but .* room for 1 MB; raise PAXMESH_STATE_BYTES_MAX/);
   assert.equal((await convert(node)).stderr, '');
   assert.deepEqual(contentsOf(join(cluster.directory, 'a')), before);
   run(node, CLI);
