@@ -40,7 +40,7 @@ describe('a client command', () => {
   function nodeWith(id: string, groups: readonly GroupStatus[], nodes: readonly ClusterNode[] = []): Promise<string> {
     const answers: Readonly<Record<string, object>> = {
       '/v1/groups': { groups },
-      '/v1/node': { id, url: `http://${id}`, version: '0', store: storeWith() },
+      '/v1/node': { id, url: `http://${id}`, version: '0', store: storeWith(), scrub: null },
       '/v1/cluster': { nodes, unreachableGroups: [] },
     };
     const answerTo = (url: string) => JSON.stringify(answers[url] ?? { items: [], next: null });
