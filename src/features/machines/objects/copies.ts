@@ -143,10 +143,10 @@ export function hasIdentity(stored: Container): boolean {
   return tag === undefined || !(tag === 'shared' || tag === 'undefined' || tag === 'number' || tag === 'bigint');
 }
 
-/** Returns whether an array has no holes, and no other members than its items. Those come last among its keys. */
+/** Returns whether an array has no holes, and no other members than its items. `Object.keys` would create a string for each. */
 export function isDense(items: readonly unknown[]): boolean {
-  const names = Object.keys(items);
-  return names.length === items.length && (names.length === 0 || names.at(-1) === String(items.length - 1));
+  for (let at = 0; at < items.length; at++) if (items[at] === undefined && !(at in items)) return false;
+  return Object.values(items).length === items.length;
 }
 
 /** Returns the members of an object, or of an array that isn't dense together with its length. */
