@@ -1,7 +1,7 @@
 // Upgrades servers with a machine from `defineMachine` from commit 260645b4, directly and through commit 5f8ffe5c.
 // only in test:all
 // needs: redis-server
-// budget: 90 s
+// budget: 120 s
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';

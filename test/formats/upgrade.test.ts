@@ -1,6 +1,7 @@
 // Upgrades real servers under load from the last release to these sources with one more message and one more format, and back.
 // only in test:all
 // needs: redis-server
+// budget: 120 s
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { rm, writeFile } from 'node:fs/promises';
