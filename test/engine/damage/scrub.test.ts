@@ -1,4 +1,5 @@
 // A node finds damage that no reader asks for, and has it repaired.
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { InstanceId, NodeId } from '../../../src/core/ids.js';

@@ -1,3 +1,4 @@
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PaxmeshError } from '../../../src/engine/errors.js';

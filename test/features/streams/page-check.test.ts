@@ -1,4 +1,5 @@
 // One node builds a page wrongly, with a valid checksum. No node may lose the correct values.
+// only in test:all
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
