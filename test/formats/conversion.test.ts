@@ -113,6 +113,11 @@ test('a conversion needs the stores of a majority, even if one store has the lon
   await assert.rejects(planConversion(await sourcesOf(t, 'b'), options), /might only be in the stores of a and c/);
 });
 
+test('a timer that had fired before the conversion is not set again', async (t) => {
+  const [main] = await planConversion(await sourcesOf(t, 'a', 'b'), options);
+  assert.equal(main?.converted.machines.find(({ name }) => name === 'alarms')?.timers, 2);
+});
+
 test('a conversion that fails at any write leaves a store that is refused, and finishes when it runs again', async (t) => {
   const groups = await planConversion(await sourcesOf(t, 'a', 'b'), options);
 
